@@ -209,6 +209,11 @@ pub(crate) struct BaselineRecord {
 }
 
 impl BaselineRecord {
+    pub(crate) fn is_left_open_by_clocks(&self) -> bool {
+        let comparison = self.comparison.as_ref();
+        comparison.is_some_and(|comparison| comparison.is_left_open_by_clocks)
+    }
+
     /// The limits of `--fail-on` that have failed, in words.
     pub(crate) fn failures(&self) -> &[String] {
         match &self.comparison {

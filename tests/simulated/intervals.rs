@@ -112,7 +112,7 @@ fn an_assertion_that_a_dearer_interval_leaves_undecided_is_not_called_met() {
     assert_mark(bench.exits(0), '?');
     let is_named = bench
         .verdict()
-        .contains("is undecided for rate 37 (200 ms)");
+        .contains("may be missed for rate 37 (200 ms)");
     bench.check(is_named, "the verdict");
 }
 

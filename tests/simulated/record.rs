@@ -83,6 +83,12 @@ fn a_report_shows_the_failed_gate_after_the_baseline_is_gone() {
             failed.check(text.contains(words), words);
         }
     }
+    for (bench, words) in [
+        (&passed, "The limits of --fail-on hold."),
+        (&failed, "--fail-on: rate 40: 'p50>10%' fails"),
+    ] {
+        bench.check(bench.stdout.contains(words), words);
+    }
     snapshot!([passed.exits(0), failed.exits(4)].map(|bench| bench.marked_headline().unwrap()));
 }
 

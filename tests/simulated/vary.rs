@@ -201,7 +201,7 @@ fn a_command_that_drops_a_varied_switch_names_its_value() {
 }
 
 #[test]
-fn the_headline_names_a_difference_only_beyond_the_noise() {
+fn the_answer_names_a_difference_only_beyond_the_noise() {
     let bench = "bench --duration 30 --rate 100 --store-model s3-standard --commit-interval 100ms";
 
     let polls = s3mq(&format!(
@@ -211,7 +211,8 @@ fn the_headline_names_a_difference_only_beyond_the_noise() {
     let seeds = s3mq(&format!("{bench} --vary seed=1,2")).run();
 
     let words = "times as high with “poll-interval-ms=2000” as with “poll-interval-ms=10”";
-    polls.check(polls.verdict().contains(words), words);
+    polls.check(polls.stdout.contains(words), words);
+    polls.check(!polls.verdict().contains("times as"), "a short headline");
     seeds.check(!seeds.stdout.contains("times as"), "no difference");
 }
 

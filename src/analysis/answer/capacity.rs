@@ -4,7 +4,8 @@ use super::Body;
 use super::caveat::Caveat;
 use super::explain::Focus;
 use super::findings::Findings;
-use crate::analysis::{Found, RunContext, Sweep};
+use super::wording::is_or_may_be;
+use crate::analysis::{Decision, Found, RunContext, Sweep};
 use crate::model::result::StepReport;
 
 impl Body {
@@ -18,11 +19,12 @@ impl Body {
         let context = &sweep.context;
         let lower_bound_reason = why_capacity_may_be_higher(found, failed, context);
 
-        let mut verdict = format!("the capacity of {} is ", context.name(step));
-        if lower_bound_reason.is_some() {
-            verdict += "at least ";
-        }
-        verdict += &format!("{} messages/s", found.rate.grouped());
+        let mut verdict = format!(
+            "the capacity of {} {} {}",
+            context.name(step),
+            is_or_may_be(context.assess(step).decision()),
+            capacity_in_words(found, failed, context)
+        );
         if let Some(objective) = context.objective_name(step) {
             verdict += &format!(" with {objective}");
         }
@@ -70,6 +72,37 @@ impl Findings {
         if let Some(reason) = found.at_least {
             caveats.add_about(sweep.label(), Caveat::AtLeast(reason));
         }
+    }
+}
+
+/// Names the lowest and the highest capacity of several searches; `None` if a sweep has none.
+pub(super) fn capacities_clause(sweeps: &[Sweep]) -> Option<String> {
+    let mut capacities = Vec::new();
+    for sweep in sweeps {
+        let found = sweep.capacity?;
+        let failed = found.missed.and_then(|rate| sweep.step(rate));
+        let capacity = capacity_in_words(found, failed, &sweep.context);
+        let mut phrase = format!("{capacity} for “{}”", sweep.full_name());
+        if sweep.context.assess(sweep.step(found.rate)?).decision() == Decision::Undecided {
+            phrase += " (undecided)";
+        }
+        capacities.push((found.rate, phrase));
+    }
+
+    capacities.sort_by_key(|&(rate, _)| rate);
+    match capacities.as_slice() {
+        [(_, low), (_, high)] => Some(format!("the capacity is {low}, and {high}")),
+        [(_, low), .., (_, high)] => Some(format!("the capacity ranges from {low} to {high}")),
+        _ => None,
+    }
+}
+
+/// The rate that a search has found: `at least 2,000 messages/s`.
+fn capacity_in_words(found: Found, failed: Option<&StepReport>, context: &RunContext) -> String {
+    let rate = found.rate.grouped();
+    match why_capacity_may_be_higher(found, failed, context) {
+        Some(_) => format!("at least {rate} messages/s"),
+        None => format!("{rate} messages/s"),
     }
 }
 

@@ -25,6 +25,8 @@ const MAX_REMARKS: usize = 3;
 pub(super) struct Findings {
     /// The names of all sweeps. A finding about all of them names none.
     pub(super) sweeps: Vec<String>,
+    /// The sentences that continue the headline. The short answer shows all of them.
+    pub(super) statements: Vec<String>,
     /// The workload, and any reasons why the figures don't describe a real, healthy store. The
     /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
@@ -48,8 +50,8 @@ pub(super) struct Findings {
 /// The findings formatted as sentences, grouped by where they are shown.
 #[derive(Debug)]
 pub(crate) struct Sentences {
-    /// A paragraph each with the conditions, the caveats, and the slowdown of a client that ages.
-    /// All of them are always shown.
+    /// A paragraph each with the rest of the conclusion, the conditions, the caveats, and the
+    /// slowdown of a client that ages. All of them are always shown.
     pub(crate) caveats: Vec<String>,
     /// The other findings that matter most to the reader.
     pub(crate) remarks: Vec<String>,
@@ -77,7 +79,8 @@ impl Findings {
         report_only.extend(self.details.sentences(&self.sweeps));
 
         let mut caveats = Vec::new();
-        for paragraph in [self.conditions.sentences(&self.sweeps), brief_caveats] {
+        let conditions = self.conditions.sentences(&self.sweeps);
+        for paragraph in [&self.statements, &conditions, &brief_caveats] {
             if !paragraph.is_empty() {
                 caveats.push(paragraph.join(" "));
             }

@@ -3,37 +3,59 @@
 use super::Body;
 use super::caveat::Caveat;
 use super::findings::Findings;
-use super::wording::{listed, opening, sentence};
+use super::wording::{is_or_may_be, listed, sentence};
 use crate::analysis::judge::conclusion::Statement;
 use crate::analysis::results::experiment::LostRun;
 use crate::analysis::{Conclusion, GateCheck, Unfinished};
 use crate::model::record::BaselineRecord;
 
+const MAX_SENTENCES: usize = 2;
 const CHECKS_STILL_PASS: &str =
-    "The checks of --assert still pass; to fail such a rate, assert `sustained`.";
+    "the checks of --assert still pass; to fail such a rate, assert `sustained`";
 const DAMAGED_RECORD: &str =
     "the command's record can't be read, so it is unknown whether the command finished and passed";
 
-pub(super) fn headline(conclusion: &Conclusion, body: &Body) -> String {
-    let mut sentences = Vec::new();
-    for statement in conclusion.statements() {
-        match statement {
-            Statement::Partial => {
-                sentences.extend(partial_clause(conclusion).as_deref().map(sentence))
+pub(super) struct Headline {
+    pub(super) text: String,
+    /// The sentences that the headline has no room for.
+    pub(super) overflow: Vec<String>,
+}
+
+impl Headline {
+    pub(super) fn new(conclusion: &Conclusion, body: &Body) -> Self {
+        let mut clauses = clauses(conclusion, body);
+        if let Some(first) = clauses.first_mut() {
+            if let Some(partial) = partial_clause(conclusion) {
+                *first = format!("{partial}: {first}");
+            } else if let Some(reason) = conclusion.open_reason() {
+                *first = reason.qualify(first);
             }
-            Statement::Loss(run) => sentences.push(sentence(&loss_clause(run))),
-            Statement::Baseline(baseline) => sentences.extend(baseline_sentences(baseline)),
-            Statement::Gate(gate) => sentences.push(sentence(&gate_clause(gate))),
-            Statement::Lead => {
-                let decision = conclusion.lead.and_then(|lead| lead.decision);
-                sentences.push(opening(decision, &body.verdict));
-            }
-            Statement::Facts => sentences.extend(body.facts.iter().map(|fact| sentence(fact))),
-            Statement::ChecksStillPass => sentences.push(CHECKS_STILL_PASS.to_owned()),
-            Statement::NothingLost => sentences.push("Nothing was lost.".to_owned()),
+        }
+
+        let mut sentences: Vec<_> = clauses.iter().map(|clause| sentence(clause)).collect();
+        let overflow = sentences.split_off(sentences.len().min(MAX_SENTENCES));
+        Self {
+            text: sentences.join(" "),
+            overflow,
         }
     }
-    sentences.join(" ")
+}
+
+fn clauses(conclusion: &Conclusion, body: &Body) -> Vec<String> {
+    let mut clauses = Vec::new();
+    for statement in conclusion.statements() {
+        match statement {
+            Statement::Loss(run) => clauses.push(loss_clause(run)),
+            Statement::Baseline(baseline) => clauses.extend(baseline_clause(baseline)),
+            Statement::FailOn(baseline) => clauses.extend(fail_on_clause(baseline)),
+            Statement::Gate(gate) => clauses.push(gate_clause(gate)),
+            Statement::Lead => clauses.push(body.verdict.clone()),
+            Statement::Facts => clauses.extend_from_slice(&body.facts),
+            Statement::ChecksStillPass => clauses.push(CHECKS_STILL_PASS.to_owned()),
+            Statement::NothingLost => clauses.push("nothing was lost".to_owned()),
+        }
+    }
+    clauses
 }
 
 impl Findings {
@@ -87,10 +109,10 @@ impl Findings {
 
 fn gate_clause(gate: &GateCheck) -> String {
     let check = &gate.check;
-    let decision: &str = check.decision.into();
+    let is = is_or_may_be(check.decision);
     let mut clause = format!(
-        "the check '{:#}' is {decision} for {}",
-        check.condition, gate.run
+        "the check '{:#}' {is} missed for {}",
+        check.condition, gate.run_in_answer
     );
     if let Some(failure) = &check.failure
         && check.condition.is_limit()
@@ -100,13 +122,21 @@ fn gate_clause(gate: &GateCheck) -> String {
     clause
 }
 
-fn baseline_sentences(baseline: &BaselineRecord) -> Option<String> {
+fn baseline_clause(baseline: &BaselineRecord) -> Option<String> {
+    if baseline.is_left_open_by_clocks() {
+        return Some("this bench may be worse than the baseline".to_owned());
+    }
     let verdict = &baseline.comparison.as_ref()?.verdict;
-    Some(match baseline.failures().first() {
-        Some(failure) => format!("{verdict} --fail-on: {failure}."),
-        None if baseline.fail_on.is_empty() => verdict.clone(),
-        None => format!("{verdict} The limits of --fail-on hold."),
-    })
+    Some(verdict.trim_end_matches('.').to_owned())
+}
+
+/// Returns `None` if no limits were checked.
+fn fail_on_clause(baseline: &BaselineRecord) -> Option<String> {
+    match baseline.comparison.as_ref()?.failures.first() {
+        Some(failure) => Some(format!("--fail-on: {failure}")),
+        None if baseline.fail_on.is_empty() => None,
+        None => Some("the limits of --fail-on hold".to_owned()),
+    }
 }
 
 fn loss_clause(run: &LostRun) -> String {

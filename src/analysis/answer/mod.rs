@@ -41,7 +41,8 @@ use crate::model::units::Rate;
 use crate::model::variant::distinct;
 use explain::Focus;
 use findings::Findings;
-use wording::mark;
+use headline::Headline;
+use wording::{mark, sentence};
 
 pub(crate) use figures::KeyFigure;
 pub(crate) use findings::Sentences;
@@ -79,6 +80,8 @@ struct Body {
     verdict: String,
     /// Further clauses for the headline, which hold whatever a check says.
     facts: Vec<String>,
+    /// A clause on how the variants or the sweeps differ, which goes below the headline.
+    comparison: Option<String>,
     findings: Findings,
     figures: Vec<KeyFigure>,
     example_programs: Option<ExamplePrograms>,
@@ -107,9 +110,13 @@ impl ResultSet {
             table.show_rate(lead.rate);
             body.example_programs = None;
         }
+        let headline = Headline::new(conclusion, &body);
+        let statements = &mut body.findings.statements;
+        statements.extend(headline.overflow);
+        statements.extend(body.comparison.as_deref().map(sentence));
         Ok(Answer {
             decision: conclusion.decision(),
-            headline: headline::headline(conclusion, &body),
+            headline: headline.text,
             table,
             findings: body.findings,
             rate: lead.rate,

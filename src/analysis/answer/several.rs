@@ -1,16 +1,17 @@
 //! Builds the answer for several sweeps. They may be repeated runs of one sweep, two sets of runs
 //! that are compared, or different sweeps that are shown side by side.
 
+use super::capacity::capacities_clause;
 use super::explain::{Focus, Relevance, store_conditions};
 use super::findings::Findings;
 use super::table::Row;
 use super::verdict::success_phrase;
-use super::wording::{both_names, place_and_duration};
+use super::wording::{both_names, maybe, place_and_duration, verb};
 use super::{Body, KeyFigure, Table, Tone};
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Lead;
-use crate::analysis::{Comparison, Decision, Sweep};
+use crate::analysis::{Comparison, Decision, OpenReason, Sweep};
 use crate::model::units::Rate;
 
 impl Body {
@@ -19,27 +20,25 @@ impl Body {
         let worst = focus.sweep.unlabelled();
         let step = focus.shown;
         let name = worst.context.subject(step);
-        let so_far = if lead.decision == Some(Decision::Undecided) {
-            " so far"
-        } else {
-            ""
-        };
-        let mut passes = success_phrase(step, &worst.context);
+        let decision = lead.decision.unwrap_or(Decision::Met);
+        let mut passes = success_phrase(step, &worst.context, decision);
         if runs
             .iter()
             .any(|run| run.fails_despite_objective(step.rate))
         {
-            passes = format!("keeps up and {passes}");
+            passes = format!("{} the rate and {passes}", verb("sustain", decision));
         }
-        let passed = runs.iter().filter(|run| run.passes_at(step.rate)).count();
+        let passed = count_passes(runs, step.rate);
         let tried = runs.iter().filter_map(|run| run.step(step.rate)).count();
         let verdict = if passed == 0 && tried > 1 {
             format!(
-                "none of {tried} runs passes; in the worst, {}",
+                "{}none of {tried} runs passes; in the worst, {}",
+                maybe(decision),
                 worst.verdict_at(step)
             )
         } else {
-            format!("{name}{so_far} {passes} in {passed} of {tried} runs")
+            let limit = higher_failure(runs, step.rate).unwrap_or_default();
+            format!("{name} {passes} in {passed} of {tried} runs{limit}")
         };
 
         let mut body = Self::of_rate(&Focus::on(&worst, step), verdict);
@@ -73,7 +72,11 @@ impl Body {
             findings.hints.add(note);
         }
 
-        let verdict = comparison.verdict(&set_before, &set_after);
+        // The headline itself says why a comparison is undecided.
+        let verdict = match comparison.open_reason() {
+            Some(_) => format!("{set_after} may differ from {set_before}"),
+            None => comparison.verdict(&set_before, &set_after),
+        };
         Some(Self {
             verdict: verdict.trim_end_matches('.').to_owned(),
             findings,
@@ -85,7 +88,7 @@ impl Body {
     /// Ranks different sweeps at a `rate`, if all of them have run it.
     pub(super) fn side_by_side(sweeps: &[Sweep], rate: Rate) -> Self {
         let is_common = sweeps.iter().all(|sweep| sweep.step(rate).is_some());
-        let verdict = if is_common {
+        let ranking = if is_common {
             format!(
                 "at {} messages/s, {}",
                 rate.grouped(),
@@ -109,14 +112,45 @@ impl Body {
         findings
             .hints
             .add("single runs vary: `s3mq compare` tests a difference, given five runs of each");
+        let (verdict, comparison) = match capacities_clause(sweeps) {
+            Some(capacities) => (capacities, is_common.then_some(ranking)),
+            None => (ranking, None),
+        };
         Self {
             verdict,
+            comparison,
             findings,
             figures: KeyFigure::by_sweep(&focuses),
             measured: place_and_duration_at(sweeps, rate),
             ..Self::default()
         }
     }
+}
+
+fn count_passes(runs: &[Sweep], rate: Rate) -> usize {
+    runs.iter().filter(|run| run.passes_at(rate)).count()
+}
+
+/// Names the lowest rate at which a run first fails, if that is above `rate`. The words continue a
+/// count of the passes at `rate`.
+fn higher_failure(runs: &[Sweep], rate: Rate) -> Option<String> {
+    let failures = runs.iter().filter_map(Sweep::first_failed);
+    let failed_rate = failures.map(|step| step.rate).min()?;
+    if failed_rate <= rate {
+        return None;
+    }
+    let decisions = runs.iter().filter_map(|run| {
+        let step = run.step(failed_rate)?;
+        Some(run.context.assess(step).decision())
+    });
+    let higher = failed_rate.grouped();
+    if decisions.min() == Some(Decision::Undecided) {
+        return Some(format!(", while {higher} is undecided"));
+    }
+    Some(match count_passes(runs, failed_rate) {
+        0 => format!(", but {higher} passes in none"),
+        passed => format!(", but {higher} passes in only {passed}"),
+    })
 }
 
 /// Describes where and for how long the sweeps measured `rate`. If a sweep didn't run that rate,
@@ -176,14 +210,28 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
         "passes"
     };
 
-    match passing.as_slice() {
+    let clause = match passing.as_slice() {
         [] => format!("none {passes}"),
         [only] => format!("only {} {passes}", only.full_name()),
         some if some.len() < sweeps.len() => {
             format!("{} of {} sweeps pass", some.len(), sweeps.len())
         }
-        all => ranking_by_p99(all, rate).unwrap_or_else(|| format!("each {passes}")),
+        all => match ranking_by_p99(all, rate) {
+            Some(clause) => return clause,
+            None => format!("each {passes}"),
+        },
+    };
+    let mut reasons = sweeps
+        .iter()
+        .filter_map(|sweep| sweep.context.assess(sweep.step(rate)?).open_reason());
+    match reasons.next() {
+        Some(reason) => undecided(&clause, reason.clause()),
+        None => clause,
     }
+}
+
+fn undecided(claim: &str, reason: &str) -> String {
+    format!("it is undecided whether {claim}, since {reason}")
 }
 
 /// Compares the two sweeps with the lowest p99, as a clause; `None` if any sweep has no p99.
@@ -195,22 +243,26 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
         difference.lowest.step(rate)?,
         difference.highest.step(rate)?,
     ];
-    let clause = if !difference.is_large() {
-        format!("{both} have about the same p99")
-    } else if difference.is_beyond_noise() {
-        format!("{best} has the lowest p99")
-    } else if steps.iter().any(|step| step.fleet.is_some()) {
-        format!("noise or the hosts' clocks may explain why {both} differ in p99")
+    if !difference.is_large() {
+        return Some(format!("{both} have about the same p99"));
+    }
+    let claim = format!("{best} has the lowest p99");
+    if difference.is_beyond_noise() {
+        return Some(claim);
+    }
+
+    let reason = if steps.iter().any(|step| step.fleet.is_some()) {
+        "noise or the hosts' clocks may explain the difference"
     } else if steps
         .iter()
         .any(|step| step.confidence_intervals.is_empty())
     {
         // Early releases stored no intervals.
-        format!("{best} has the lowest p99, but the noise is unknown")
+        "the noise is unknown"
     } else {
-        format!("these runs are too short to tell {both} apart in p99")
+        OpenReason::ShortRun.clause()
     };
-    Some(clause)
+    Some(undecided(&claim, reason))
 }
 
 #[cfg(test)]
@@ -235,7 +287,7 @@ mod tests {
         assert_eq!(ranking_against(&slow), "a has the lowest p99");
 
         slow.fleet = Some(uncertain_fleet(300));
-        assert!(ranking_against(&slow).starts_with("noise or the hosts' clocks"));
+        assert!(ranking_against(&slow).contains("since noise or the hosts' clocks"));
     }
 
     #[test]
@@ -245,7 +297,7 @@ mod tests {
 
         assert_eq!(
             ranking_against(&slow),
-            "a has the lowest p99, but the noise is unknown"
+            "it is undecided whether a has the lowest p99, since the noise is unknown"
         );
     }
 }

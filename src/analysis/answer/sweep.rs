@@ -29,6 +29,7 @@ impl Body {
             findings,
             verdict,
             facts: Vec::new(),
+            comparison: None,
             figures: KeyFigure::of_rate(step, context),
             example_programs: context.example_programs(step),
             measured: place_and_duration(&[(step, context)]),
@@ -165,7 +166,9 @@ mod tests {
             assert_says(
                 plain,
                 &[&slow],
-                &["Undecided: this run doesn't show whether the store sustains 30,000"],
+                &[
+                    "Undecided, since a slow machine may be the limit: the store may not sustain 30,000",
+                ],
             );
             assert_says(
                 plain,
@@ -206,7 +209,9 @@ mod tests {
             let answer = Answer::from_steps(&[&step], &context);
             assert_eq!(answer.mark(), mark, "{limit}");
             assert_eq!(
-                answer.headline.starts_with("Undecided: "),
+                answer
+                    .headline
+                    .starts_with("Undecided, since the run is too short: "),
                 mark == '?',
                 "{limit}"
             );
@@ -231,7 +236,10 @@ mod tests {
         assert_says(
             &context,
             &[&step],
-            &["Undecided: the store so far has had too few messages for p99 < 1 s"],
+            &[
+                "Undecided, since the run is too short: the store may miss p99 < 1 s",
+                "fewer than ten messages",
+            ],
         );
     }
 

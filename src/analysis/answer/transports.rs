@@ -2,9 +2,9 @@
 
 use super::explain::Focus;
 use super::findings::Findings;
-use super::wording::place_and_duration;
+use super::wording::{place_and_duration, verb};
 use super::{Body, KeyFigure, NO_OBJECTIVE};
-use crate::analysis::{Decision, Sweep};
+use crate::analysis::{Decision, RunVerdict, Sweep};
 
 impl Body {
     /// The store's answer, extended with Kafka's results at the same rate.
@@ -86,36 +86,38 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
     let is_held_back = failed.is_some_and(|step| kafka.context.assess(step).is_held_back());
     let may_carry_more = is_lower_bound || is_held_back;
     let has_objective = !kafka.context.limits(deciding).is_empty();
-    let is_undecided = kafka.decision_up_to(deciding) == Decision::Undecided;
+    let decision = kafka.decision_up_to(deciding);
 
     let Some(passed) = kafka.highest_passed() else {
-        let clause = if may_carry_more {
-            "this run doesn't show what Kafka does"
-        } else if is_undecided {
-            "Kafka is undecided"
-        } else if has_objective && !kafka.fails_despite_objective(deciding.rate) {
-            "Kafka misses the objective"
+        let rate = deciding.rate.grouped();
+        return if may_carry_more || decision == Decision::Undecided {
+            format!("Kafka is undecided at {rate}")
+        } else if RunVerdict::of(deciding) == RunVerdict::NotSustained {
+            format!("Kafka doesn't sustain {rate}")
         } else {
-            "Kafka sustains none of the rates"
+            format!("Kafka misses the objective at {rate}")
         };
-        return clause.to_owned();
     };
 
-    let so_far = if is_undecided { ", so far" } else { "" };
     let neither_fails = failed.is_none() && store.first_failed().is_none();
-    let store_rate = store.highest_passed().map(|step| step.rate);
-    if neither_fails && store_rate == Some(passed.rate) {
-        return format!("so does Kafka{so_far}");
+    let on_store = store.deciding_step();
+    if neither_fails && on_store.rate == passed.rate && store.decision_up_to(on_store) == decision {
+        let does = if decision == Decision::Met {
+            "does"
+        } else {
+            "may"
+        };
+        return format!("so {does} Kafka");
     }
 
-    let passes = if has_objective {
-        "meets the objective up to"
-    } else {
-        "sustains"
-    };
     let at_least = if may_carry_more { "at least " } else { "" };
     let rate = passed.rate.grouped();
-    format!("Kafka {passes} {at_least}{rate}{so_far}")
+    if has_objective {
+        let meets = verb("meet", decision);
+        format!("Kafka {meets} the objective up to {at_least}{rate}")
+    } else {
+        format!("Kafka {} {at_least}{rate}", verb("sustain", decision))
+    }
 }
 
 #[cfg(test)]
@@ -167,13 +169,13 @@ mod tests {
             (
                 "lost=0",
                 [0, 0],
-                "doesn't sustain 1,000 messages/s; Kafka sustains none of the rates.",
+                "doesn't sustain 1,000 messages/s; Kafka doesn't sustain 1,000.",
             ),
             (
                 "lost=0",
                 [1, 0],
                 "meets lost = 0 at 1,000 messages/s, but doesn't sustain 2,000; \
-                 Kafka sustains none of the rates.",
+                 Kafka doesn't sustain 1,000.",
             ),
         ];
 
@@ -249,8 +251,8 @@ mod tests {
                 store_usd: 100.0,
                 broker_usd: None,
                 costs_more: false,
-                headline_end: "so does Kafka, so far.",
-                words: "Undecided: MinIO so far meets",
+                headline_end: "so may Kafka.",
+                words: "Undecided, since the run is too short: MinIO may meet",
             },
         ];
 
@@ -310,13 +312,9 @@ mod tests {
                 (
                     "",
                     Outcome::Degrading,
-                    "doesn't sustain 1 messages/s; this run doesn't show what Kafka does.",
+                    "doesn't sustain 1 messages/s; Kafka is undecided at 1.",
                 ),
-                (
-                    "lost=0",
-                    Outcome::Degrading,
-                    "; this run doesn't show what Kafka does.",
-                ),
+                ("lost=0", Outcome::Degrading, "; Kafka is undecided at 1."),
                 (
                     "lost=0",
                     Outcome::Sustained,

@@ -4,7 +4,7 @@
 use super::explain::{Focus, Relevance};
 use super::finding_list::Subject;
 use super::findings::Findings;
-use super::wording::so_far;
+use super::wording::maybe;
 use super::{Body, NO_OBJECTIVE};
 use crate::analysis::Sweep;
 use crate::analysis::answer::notes::obstacles;
@@ -62,8 +62,8 @@ impl Body {
     fn of_failed_tuning(focus: &Focus, contest: &Contest) -> Self {
         let interval = focus.sweep.context.commits_name();
         let verdict = format!(
-            "no commit interval will do{}: with {interval}, {}",
-            so_far(std::slice::from_ref(contest)),
+            "{}no commit interval passes; with {interval}, {}",
+            maybe(contest.decision),
             focus.sweep.verdict()
         );
         let mut body = Self::of_rate(focus, verdict);

@@ -1,6 +1,7 @@
 //! Puts the outcome of a sweep or a rate into words. Each text is a clause for a headline.
 
-use crate::analysis::{Decision, RunContext, Sweep};
+use super::wording::verb;
+use crate::analysis::{Decision, RunContext, RunVerdict, Sweep};
 use crate::model::result::{Outcome, StepReport};
 
 pub(super) const SLOW_HANDLERS: &str = "the consumers' handlers are too slow for";
@@ -33,7 +34,7 @@ impl Sweep {
             format!("{verdict}, but {failure}")
         } else if self.context.limits(passed).is_empty() {
             format!("{verdict}, but not {failed_rate}")
-        } else if failed.verdict.outcome != Outcome::Sustained {
+        } else if RunVerdict::of(failed) == RunVerdict::NotSustained {
             format!("{verdict}, but doesn't sustain {failed_rate}")
         } else {
             format!("{verdict}, but not at {failed_rate}")
@@ -41,61 +42,66 @@ impl Sweep {
     }
 
     /// Says how one rate did: `MinIO sustains 1,000 messages/s`. The clause never contradicts the
-    /// verdict in the rate's result.
+    /// rate's row in the table.
     pub(super) fn verdict_at(&self, step: &StepReport) -> String {
-        let name = self.context.subject(step);
-        if self.context.assess(step).is_inconclusive() {
+        let context = &self.context;
+        let name = context.subject(step);
+        let assessment = context.assess(step);
+        if assessment.has_slow_handlers() {
             let rate = step.rate.grouped();
-            return format!("this run doesn't show whether {name} sustains {rate} messages/s");
-        }
-        if self.context.assess(step).has_slow_handlers() {
-            return format!("{SLOW_HANDLERS} {} messages/s", step.rate.grouped());
-        }
-
-        let assessment = self.context.assess(step);
-        if step.tentative
-            && assessment.passes()
-            && assessment.objective_decision() == Some(Decision::Met)
-        {
-            let success = success_phrase(step, &self.context);
-            return format!("{name} {success}, and so far sustains that rate");
+            if assessment.decision() == Decision::Undecided {
+                return format!("the consumers' handlers may be too slow for {rate} messages/s");
+            }
+            return format!("{SLOW_HANDLERS} {rate} messages/s");
         }
 
-        let outcome = failure_phrase(step, &self.context)
-            .unwrap_or_else(|| success_phrase(step, &self.context));
-        if self.decision_up_to(step) == Decision::Undecided {
-            format!("{name} so far {outcome}")
-        } else {
-            format!("{name} {outcome}")
+        if let Some(failure) = failure_phrase(step, context) {
+            return format!("{name} {failure}");
         }
+        if step.tentative && assessment.objective_decision() == Some(Decision::Met) {
+            let success = success_phrase(step, context, Decision::Met);
+            return format!("{name} {success}, and may sustain that rate");
+        }
+        let success = success_phrase(step, context, self.decision_up_to(step));
+        format!("{name} {success}")
     }
 }
 
 /// The words for a rate that passes: `meets p99 < 1 s at 500 messages/s`.
-pub(super) fn success_phrase(step: &StepReport, context: &RunContext) -> String {
+pub(super) fn success_phrase(
+    step: &StepReport,
+    context: &RunContext,
+    decision: Decision,
+) -> String {
     let rate = step.rate.grouped();
     match context.objective_name(step) {
-        Some(objective) => format!("meets {objective} at {rate} messages/s"),
-        None => format!("sustains {rate} messages/s"),
+        Some(objective) => {
+            let meets = verb("meet", decision);
+            format!("{meets} {objective} at {rate} messages/s")
+        }
+        None => format!("{} {rate} messages/s", verb("sustain", decision)),
     }
 }
 
-/// The phrase for a rate that fails; `None` if the rate passes. If the rate is sustained, the
-/// phrase names the limit that was missed most clearly.
+/// The phrase for a rate that fails; `None` if the rate passes. It names the clearest failure.
 fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     let rate = step.rate.grouped();
-    if step.verdict.outcome != Outcome::Sustained {
+    let assessment = context.assess(step);
+    if matches!(
+        assessment.verdict(),
+        RunVerdict::NotSustained | RunVerdict::Lossy
+    ) {
         return Some(format!("doesn't sustain {rate} messages/s"));
     }
+    if step.verdict.outcome != Outcome::Sustained && assessment.decision() == Decision::Undecided {
+        return Some(format!("may not sustain {rate} messages/s"));
+    }
 
-    let assessment = context.assess(step);
     let check = assessment.worst_failure()?;
+    let misses = verb("miss", check.decision);
     let limit = &check.condition;
     let reason = check.failure.as_ref()?;
-    let phrase = if limit.lacks_messages(step) {
-        format!("has had too few messages for {limit:#} at {rate} messages/s")
-    } else {
-        format!("misses {limit:#} at {rate} messages/s ({reason})")
-    };
-    Some(phrase)
+    Some(format!(
+        "{misses} {limit:#} at {rate} messages/s ({reason})"
+    ))
 }

@@ -1,6 +1,5 @@
 //! Builds the sentences that every kind of answer has.
 
-use crate::analysis::judge::contest::Contest;
 use crate::analysis::{Decision, RunContext};
 use crate::model::client::Client;
 use crate::model::result::StepReport;
@@ -16,7 +15,7 @@ pub(super) fn mark(decision: Option<Decision>) -> char {
     }
 }
 
-/// Turns the clause `verdict` into the first sentence of an answer.
+/// Turns the clause `verdict` into the first sentence of a plan.
 pub(super) fn opening(decision: Option<Decision>, verdict: &str) -> String {
     match decision {
         Some(Decision::Undecided) => format!("Undecided: {verdict}."),
@@ -24,11 +23,30 @@ pub(super) fn opening(decision: Option<Decision>, verdict: &str) -> String {
     }
 }
 
-/// Words that qualify the lack of a winner, if one of these contests is undecided.
-pub(super) fn so_far(contests: &[Contest]) -> &'static str {
-    let is_open = |contest: &Contest| contest.decision == Decision::Undecided;
-    if contests.iter().any(is_open) {
-        " so far"
+/// The form of a verb for a claim with this decision: `meets`, or `may meet` if it is undecided.
+pub(super) fn verb(infinitive: &str, decision: Decision) -> String {
+    if decision == Decision::Undecided {
+        format!("may {infinitive}")
+    } else if infinitive.ends_with('s') {
+        format!("{infinitive}es")
+    } else {
+        format!("{infinitive}s")
+    }
+}
+
+/// Like [`verb`], for "to be".
+pub(super) fn is_or_may_be(decision: Decision) -> &'static str {
+    if decision == Decision::Undecided {
+        "may be"
+    } else {
+        "is"
+    }
+}
+
+/// The word that goes before "no" or "none" in a claim with this decision.
+pub(super) fn maybe(decision: Decision) -> &'static str {
+    if decision == Decision::Undecided {
+        "maybe "
     } else {
         ""
     }

@@ -9,7 +9,7 @@ use super::contest::Contest;
 use super::gates::GateCheck;
 use super::lead::{Lead, Theme};
 use crate::analysis::results::experiment::LostRun;
-use crate::analysis::{Decision, Experiment, Kind, Sweep, Unfinished};
+use crate::analysis::{Decision, Experiment, Kind, OpenReason, Sweep, Unfinished};
 use crate::model::record::BaselineRecord;
 use crate::model::variant::Variant;
 
@@ -59,12 +59,13 @@ pub(crate) struct Regression {
     pub(crate) failure: String,
 }
 
-/// A part of a headline.
+/// A sentence of a conclusion. The first two make the headline.
 #[derive(Clone, Copy)]
 pub(crate) enum Statement<'a> {
-    Partial,
     Loss(&'a LostRun),
     Baseline(&'a BaselineRecord),
+    /// Whether the limits of `--fail-on` hold against a baseline.
+    FailOn(&'a BaselineRecord),
     Gate(&'a GateCheck),
     /// The finding of this kind of command, such as a capacity.
     Lead,
@@ -224,56 +225,76 @@ impl Conclusion {
         }
     }
 
-    /// What the headline says, most important first.
-    pub(crate) fn statements(&self) -> Vec<Statement<'_>> {
-        let mut statements = Vec::new();
-        if self.is_partial() || self.is_outdated {
-            statements.push(Statement::Partial);
+    /// The one reason that the headline gives; `None` unless the conclusion is undecided.
+    pub(crate) fn open_reason(&self) -> Option<OpenReason> {
+        if self.decision() != Some(Decision::Undecided) {
+            return None;
         }
+        let mut reasons = Vec::new();
+        for statement in self.statements() {
+            match statement {
+                Statement::Baseline(baseline) if baseline.is_left_open_by_clocks() => {
+                    reasons.push(OpenReason::Clocks);
+                }
+                Statement::Gate(gate) => reasons.extend(gate.check.open_reason),
+                Statement::Lead => reasons.extend(self.lead?.open_reason),
+                _ => {}
+            }
+        }
+        reasons.extend(self.gates.iter().filter_map(|gate| gate.check.open_reason));
+        if self.has_damaged_record {
+            reasons.push(OpenReason::DamagedRecord);
+        }
+        reasons.first().copied()
+    }
+
+    /// What the answer concludes, most important first. The lead names the limit that the runs
+    /// have found, so at most one statement comes before it.
+    pub(crate) fn statements(&self) -> Vec<Statement<'_>> {
         if let Some(run) = self.lost_runs.first() {
-            statements.push(Statement::Loss(run));
-            return statements;
+            return vec![Statement::Loss(run)];
         }
 
         let (passed, failed): (Vec<_>, Vec<_>) = self
             .baselines
             .iter()
             .partition(|baseline| baseline.failures().is_empty());
-        statements.extend(failed.into_iter().map(Statement::Baseline));
+        let mut statements: Vec<_> = failed.into_iter().map(Statement::Baseline).collect();
         if let Some(lead) = self.lead {
-            statements.extend(self.statements_on_runs(lead));
+            statements.extend(self.failed_gate(lead).map(Statement::Gate));
+            statements.insert(statements.len().min(1), Statement::Lead);
+            statements.extend(self.statements_after(lead));
         }
+        statements.extend(passed.into_iter().map(Statement::Baseline));
+        statements.extend(self.baselines.iter().map(Statement::FailOn));
         if self.covers_all_runs() && self.has_delivered_everything {
             statements.push(Statement::NothingLost);
         }
-        statements.extend(passed.into_iter().map(Statement::Baseline));
         statements
     }
 
-    /// The lead, behind the worst check unless the lead tells of that check itself.
-    fn statements_on_runs(&self, lead: Lead) -> Vec<Statement<'_>> {
+    /// The worst check, unless the lead tells of that check itself.
+    fn failed_gate(&self, lead: Lead) -> Option<&GateCheck> {
         // A loss decides the exit code alone.
         if lead.theme == Theme::Loss {
-            return vec![Statement::Lead];
+            return None;
         }
-
-        let mut statements = vec![Statement::Lead, Statement::Facts];
         // A clear miss comes first, and then an undecided check that fails the command.
-        let worst = self
-            .gates
-            .iter()
-            .min_by_key(|gate| (gate.check.decision, !gate.check.fails()));
-        if let Some(gate) = worst {
-            let decision = lead.decision.unwrap_or(Decision::Met);
-            let is_worth_naming = gate.check.fails() || decision == Decision::Met;
-            if decision == Decision::Undecided && gate.check.decision == Decision::Missed {
-                // An undecided lead would contradict a clear miss.
-                statements = vec![Statement::Gate(gate), Statement::Facts];
-            } else if is_worth_naming && lead.failed_rate != Some(gate.rate) {
-                statements.insert(0, Statement::Gate(gate));
-            }
+        let gates = self.gates.iter();
+        let gate = gates.min_by_key(|gate| (gate.check.decision, !gate.check.fails()))?;
+        let decision = lead.decision.unwrap_or(Decision::Met);
+        if decision == Decision::Undecided && gate.check.decision == Decision::Missed {
+            return Some(gate);
         }
+        let is_worth_naming = gate.check.fails() || decision == Decision::Met;
+        (is_worth_naming && lead.failed_rate != Some(gate.rate)).then_some(gate)
+    }
 
+    fn statements_after(&self, lead: Lead) -> Vec<Statement<'_>> {
+        if lead.theme == Theme::Loss {
+            return Vec::new();
+        }
+        let mut statements = vec![Statement::Facts];
         let passes = self.has_objective && self.failures.is_empty() && self.covers_all_runs();
         if passes && self.has_failing_rate {
             statements.push(Statement::ChecksStillPass);

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::analysis::{Assertion, Decision, Sweep};
+use crate::analysis::{Assertion, Decision, OpenReason, Sweep};
 use crate::cost::{Expense, expense};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -28,6 +28,8 @@ pub(crate) struct Contest {
     /// The runs that are cheaper than the winner, and might meet the objective in a longer run.
     pub(crate) undecided_rivals: Vec<usize>,
     pub(crate) decision: Decision,
+    /// Why the contest is undecided; `None` if it is decided.
+    pub(crate) open_reason: Option<OpenReason>,
     /// Whether the answer's mark depends on this rate. A rate without a winner counts only if the
     /// objective requires sustained rates, as `--slo` does.
     pub(crate) counts_for_mark: bool,
@@ -48,6 +50,10 @@ impl Entrant<'_> {
 
     fn decision(&self) -> Decision {
         self.sweep.context.assess(self.step).decision()
+    }
+
+    fn open_reason(&self) -> Option<OpenReason> {
+        self.sweep.context.assess(self.step).open_reason()
     }
 
     /// A key that is lowest for the cheaper of two runs. A client that ages seems cheaper the more
@@ -135,6 +141,7 @@ impl Contest {
             rough_rival: None,
             undecided_rivals: Vec::new(),
             decision: entrants.iter().map(Entrant::decision).max()?,
+            open_reason: entrants.iter().find_map(Entrant::open_reason),
             counts_for_mark: context.objective.contains(&Assertion::SUSTAINED),
         };
 
@@ -145,6 +152,7 @@ impl Contest {
             contest.award(winner, &entrants);
         } else if entrants.len() < alternatives.len() {
             contest.decision = Decision::Undecided;
+            contest.open_reason = Some(OpenReason::FewRuns);
         }
         Some(contest)
     }
@@ -153,6 +161,7 @@ impl Contest {
     fn award(&mut self, winner: &Entrant, entrants: &[Entrant]) {
         self.winner = Some(winner.index);
         self.decision = winner.decision();
+        self.open_reason = winner.open_reason();
         self.counts_for_mark = true;
 
         for rival in entrants {
@@ -160,6 +169,7 @@ impl Contest {
             if commits_less && rival.passes() && !rival.step.has_steady_state() {
                 self.rough_rival.get_or_insert(rival.index);
                 self.decision = Decision::Undecided;
+                self.open_reason.get_or_insert(OpenReason::ShortRun);
             }
             let is_sustained = rival.step.verdict.outcome == Outcome::Sustained;
             let is_cheaper = rival.price_rank() < winner.price_rank();

@@ -16,6 +16,8 @@ use crate::model::variant::{Variant, distinct};
 pub(crate) struct GateCheck {
     /// The name of the run.
     pub(crate) run: String,
+    /// That name for an answer, which groups the digits of a rate.
+    pub(crate) run_in_answer: String,
     pub(crate) rate: Rate,
     pub(crate) check: Check,
 }
@@ -192,6 +194,7 @@ impl Conclusion {
                     &context.asserted
                 };
                 let run = planned.name_of(step.rate) + place;
+                let rate = format!("rate {}", step.rate.grouped());
                 if let Some(warning) = misleading_pass(required, step) {
                     self.misleading_passes.push(format!("{run} {warning}"));
                 }
@@ -201,6 +204,7 @@ impl Conclusion {
                 for check in context.assess(step).checks_of(required) {
                     let gate = GateCheck {
                         run: run.clone(),
+                        run_in_answer: planned.variant.qualify(&rate) + place,
                         rate: step.rate,
                         check: check.clone(),
                     };

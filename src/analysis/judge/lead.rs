@@ -2,7 +2,7 @@
 
 use super::contest::{Contest, by_workload};
 use super::variants::{badness, keep_worse};
-use crate::analysis::{Comparison, Decision, Found, Kind, Sweep};
+use crate::analysis::{Comparison, Decision, Found, Kind, OpenReason, Sweep};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -12,6 +12,8 @@ pub(crate) struct Lead {
     pub(crate) theme: Theme,
     /// Whether the runs meet the objective; `None` if they are only described or ranked.
     pub(crate) decision: Option<Decision>,
+    /// Why the runs leave that decision open, if they do.
+    pub(crate) open_reason: Option<OpenReason>,
     /// The index of the sweep whose figures the answer shows.
     pub(crate) sweep: usize,
     pub(crate) rate: Rate,
@@ -57,6 +59,7 @@ impl Lead {
         Self {
             theme: Theme::Usual,
             decision: None,
+            open_reason: None,
             sweep,
             rate,
             failed_rate: None,
@@ -77,6 +80,7 @@ impl Lead {
         let step = sweep.deciding_step();
         Self {
             decision: Some(sweep.decision_up_to(step)),
+            open_reason: sweep.open_reason_up_to(step.rate),
             failed_rate: sweep.first_failed().map(|step| step.rate),
             ..Self::about(0, step.rate)
         }
@@ -90,6 +94,7 @@ impl Lead {
         {
             return Self {
                 decision: Some(sweep.context.assess(step).decision()),
+                open_reason: sweep.context.assess(step).open_reason(),
                 failed_rate: found.missed,
                 ..Self::about(0, found.rate)
             };
@@ -102,6 +107,7 @@ impl Lead {
         if let Some(winner) = contest.winner {
             return Some(Self {
                 decision: neutral_without_objective(&sweeps[winner], contest.decision),
+                open_reason: contest.open_reason,
                 ..Self::about(winner, contest.rate)
             });
         }
@@ -114,6 +120,7 @@ impl Lead {
         })?;
         Some(Self {
             decision: Some(contest.decision),
+            open_reason: contest.open_reason,
             failed_rate: Some(contest.rate),
             ..Self::about(closest, contest.rate)
         })
@@ -142,11 +149,17 @@ impl Lead {
                 .iter()
                 .map(|group| sustained_decision(sweeps, group))
                 .min();
+            lead.open_reason = workloads.iter().flatten().find_map(|&index| {
+                let sweep = &sweeps[index];
+                sweep.open_reason_up_to(sweep.deciding_step().rate)
+            });
             return Some(lead);
         }
         let mut counted = contests.iter().filter(|contest| contest.counts_for_mark);
         let worst = counted.clone().map(|contest| contest.decision).min();
         lead.decision = Some(worst.unwrap_or(shown.decision));
+        let open_reason = counted.clone().find_map(|contest| contest.open_reason);
+        lead.open_reason = open_reason.or(shown.open_reason);
         lead.failed_rate = counted
             .find(|contest| contest.winner.is_none())
             .map(|contest| contest.rate);
@@ -175,7 +188,9 @@ impl Lead {
     fn of_comparison(runs: &[Sweep], comparison: &Comparison) -> Option<Self> {
         let rate = comparison.deciding_rate()?;
         let mut lead = Self::about(runs.iter().rposition(|run| run.step(rate).is_some())?, rate);
+        lead.open_reason = comparison.open_reason();
         lead.decision = match comparison.is_better() {
+            _ if lead.open_reason.is_some() => Some(Decision::Undecided),
             Some(true) => Some(Decision::Met),
             Some(false) => Some(Decision::Missed),
             None => None,

@@ -1,6 +1,6 @@
 //! Tells up to which rate a sweep passes. A rate passes if it is sustained and meets the objective.
 
-use crate::analysis::{Decision, Sweep};
+use crate::analysis::{Decision, OpenReason, Sweep};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -39,16 +39,18 @@ impl Sweep {
     /// lower rate is.
     pub(crate) fn decision_up_to(&self, step: &StepReport) -> Decision {
         let decision = self.context.assess(step).decision();
-        if decision == Decision::Met && self.has_undecided_rate_below(step.rate) {
+        if decision == Decision::Met && self.open_reason_up_to(step.rate).is_some() {
             return Decision::Undecided;
         }
         decision
     }
 
-    fn has_undecided_rate_below(&self, rate: Rate) -> bool {
-        self.steps().any(|step| {
-            step.rate < rate && self.context.assess(step).decision() == Decision::Undecided
-        })
+    /// Why the highest undecided run up to this rate is undecided; `None` if there is no such run.
+    pub(crate) fn open_reason_up_to(&self, rate: Rate) -> Option<OpenReason> {
+        let steps = self.steps().filter(|step| step.rate <= rate);
+        steps
+            .filter_map(|step| self.context.assess(step).open_reason())
+            .last()
     }
 
     /// Whether the verdict depends on a bill that omits the requests of polling. Two bills matter:

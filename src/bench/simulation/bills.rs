@@ -63,7 +63,7 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());
     // This bench makes no checkpoints, so each round reads the entries of its hour.
     finished.has("/bill/parts/retention", 2.0..=3.0);
-    finished.says("misses cost < ");
+    finished.says("may miss cost < ");
 }
 
 /// The requests a second of a bench's consumers, after they have had a message and then none for a

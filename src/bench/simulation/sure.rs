@@ -37,7 +37,7 @@ fn a_run_of_two_commits_is_tentative_and_bounds_no_tail() {
     assert_eq!(finished.summary["tentative"], true);
     assert!(finished.summary["p99_high"].is_null());
     for words in [
-        "Undecided: ",
+        "Undecided, since the run is too short: ",
         "to show whether the backlog grows",
         "try --duration 5m",
         "~ too few commits",

@@ -135,7 +135,7 @@ impl Case {
         finished.received(u64::from(RATE * self.seconds));
         let is_tentative = finished.summary["tentative"] == true;
         if is_tentative {
-            finished.says("Undecided: ");
+            finished.says("Undecided, since ");
         }
 
         let is_sustained = finished.summary["verdict"] == "sustained";

@@ -81,6 +81,12 @@ fn within_limits(answer: &Answer) -> String {
     let table = table.join("\n\n");
     assert!(verdict.starts_with(['✓', '✗', '?', '•']), "{text}");
     assert!(table.lines().count() > 1, "{text}");
+    let headline = answer.headline();
+    assert!(headline.split(". ").count() <= 2, "{text}");
+    assert!(
+        answer.mark() != '?' || headline.contains(", since "),
+        "{text}"
+    );
 
     // A caveat is never cut, so only an answer without remarks may be longer.
     let remarks = answer.sentences().remarks;

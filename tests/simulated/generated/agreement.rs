@@ -5,6 +5,7 @@ use std::fs;
 
 use rand::prelude::*;
 
+use super::judge::check_wording;
 use super::scenario::pick;
 use crate::generated::seeds;
 use crate::support::harness::{Finished, s3mq};
@@ -70,6 +71,7 @@ fn verdict_of(row: &HashMap<String, String>) -> &'static str {
 }
 
 fn judge(bench: &Finished) {
+    check_wording(bench);
     let rows = bench.rows("summary.csv");
     let markdown = bench.then("report --markdown").stdout;
     let html = bench.read("benchmark-results/report.html");
@@ -109,7 +111,11 @@ fn judge(bench: &Finished) {
         bench.check(!has("missed"), "no miss in a bench that passes");
         let has_fallen_behind = rows.iter().any(|row| row["verdict"] != "sustained");
         bench.check(
-            !has_fallen_behind || headline.contains("--assert still pass"),
+            !has_fallen_behind
+                || bench
+                    .stdout
+                    .replace("\n  ", " ")
+                    .contains("--assert still pass"),
             "why it passes",
         );
     } else {

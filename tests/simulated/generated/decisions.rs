@@ -18,6 +18,7 @@ const LIMIT_FACTORS: [f64; 3] = [0.5, 0.998, 50.0];
 type Row = HashMap<String, String>;
 
 fn judge(bench: &Finished, option: &str) {
+    super::judge::check_wording(bench);
     let rows = bench.rows("summary.csv");
     let is_missed = |row: &Row| row["objective"] == "missed";
     // Every interval must meet `--assert`, but one is enough for `--slo`.

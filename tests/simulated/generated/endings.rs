@@ -172,12 +172,16 @@ impl Experiment {
         if self.ending != Ending::Finished {
             report.check(headline.starts_with(['✗', '?']), "the mark");
         }
+        super::judge::check_wording(&report);
         let tells_of_loss = headline.contains("messages were lost");
         report.check(
             tells_of_loss == (self.ending == Ending::LostCommit),
             "the loss",
         );
-        let is_complete = headline.contains("Nothing was lost");
+        let is_complete = report
+            .stdout
+            .replace("\n  ", " ")
+            .contains("Nothing was lost");
         report.check(
             is_complete != self.ending.is_early(),
             "whether nothing was lost",

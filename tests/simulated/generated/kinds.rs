@@ -7,6 +7,7 @@ use std::path::Path;
 use rand::prelude::*;
 use serde_json::{Value, json};
 
+use super::judge::check_wording;
 use super::scenario::pick;
 use crate::generated::seeds;
 use crate::support::harness::{Finished, files_below, s3mq};
@@ -72,6 +73,7 @@ fn report(command: &Finished, directories: &str) -> Finished {
     let report = command.then(&format!("report {directories}"));
 
     let mark = mark_of(report.exits(0));
+    check_wording(&report);
     markdown.check(markdown.stdout.starts_with(&format!("**{mark}")), mark);
     report.check(
         report

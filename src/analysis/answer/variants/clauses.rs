@@ -1,11 +1,11 @@
 //! The clauses in the headline of a bench with several variants.
 
 use crate::analysis::answer::verdict::SLOW_HANDLERS;
-use crate::analysis::answer::wording::{listed, so_far};
+use crate::analysis::answer::wording::{is_or_may_be, listed, maybe, verb};
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
-use crate::analysis::{Decision, Sweep};
+use crate::analysis::{Decision, RunVerdict, Sweep};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{CLIENT, COMMIT_INTERVAL, TRANSPORT, distinct};
@@ -45,13 +45,15 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         "workload"
     };
     let objective = objective_name(contests, sweeps);
-    let decisions = contests.iter().map(|contest| contest.decision);
-    let decision = decisions.min().unwrap_or(Decision::Met);
-    if decision == Decision::Met {
+    let decision = worst_decision(contests);
+    if decision != Decision::Missed {
+        let meets = verb("meet", decision);
+        let rate = highest_common_rate(contests).grouped();
+        let goal = format!("{meets} {objective} at {rate} messages/s");
         if contests.iter().any(|contest| contest.alternatives > 1) {
-            return format!("every {noun} has a variant that meets {objective}");
+            return format!("every {noun} has a variant that {goal}");
         }
-        return format!("every {noun} meets {objective}");
+        return format!("every {noun} {goal}");
     }
 
     let worst: Vec<_> = contests
@@ -60,24 +62,47 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         .collect();
     let count = distinct(worst.iter().map(|contest| &contest.workload)).len();
     let first = format!("{} at {}/s", worst[0].workload, worst[0].rate.grouped());
-    // A run may be undecided for its backlog alone, while the objective's limits clearly hold.
+    // A run may fail for its backlog alone, while the objective's limits hold.
     let misses_limit = worst[0].entrants.iter().any(|&index| {
         let sweep = &sweeps[index];
         sweep
             .step(worst[0].rate)
             .is_some_and(|step| sweep.context.assess(step).worst_failure().is_some())
     });
-    let outcome = if decision == Decision::Missed && !misses_limit {
-        "a rate isn't sustained".to_owned()
-    } else if decision == Decision::Missed {
+    let outcome = if misses_limit {
         format!("{objective} is missed")
     } else {
-        "the result is still open".to_owned()
+        "a rate is not sustained".to_owned()
     };
     if count == 1 {
         return format!("{outcome} with {first}");
     }
     format!("{outcome} for {count} of {workloads} {noun}s, first with {first}")
+}
+
+fn worst_decision(contests: &[Contest]) -> Decision {
+    let decisions = contests.iter().map(|contest| contest.decision);
+    decisions.min().unwrap_or(Decision::Met)
+}
+
+/// The highest rate that every workload has reached. There must be at least one contest.
+fn highest_common_rate(contests: &[Contest]) -> Rate {
+    let workloads = distinct(contests.iter().map(|contest| &contest.workload));
+    let last_contests = workloads.into_iter().filter_map(|workload| {
+        contests
+            .iter()
+            .rfind(|contest| contest.workload == *workload)
+    });
+    let rates = last_contests.map(|contest| contest.rate);
+    rates.min().unwrap_or(contests[0].rate)
+}
+
+/// The word before "no" or "none", if any of these contests may yet have a winner.
+fn maybe_in(contests: &[Contest]) -> &'static str {
+    let mut decisions = contests.iter().map(|contest| contest.decision);
+    decisions
+        .find(|&decision| decision == Decision::Undecided)
+        .map_or("", maybe)
 }
 
 /// Names the winner of each rate: `the cheapest interval that meets p99 < 2 s is 1000 ms from
@@ -88,14 +113,17 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     let noun = noun_for(first);
     let best = first.context.word_for_winner();
     if contests.iter().all(|contest| contest.winner.is_none()) {
-        return format!("no {noun}{} {goal}", so_far(contests));
+        let lowest = contests[0].rate.grouped();
+        let above = if contests.len() > 1 { " or above" } else { "" };
+        let maybe = maybe_in(contests);
+        return format!("{maybe}no {noun} {goal} at {lowest}/s{above}");
     }
 
     let mut stretches = Vec::new();
     for stretch in contests.chunk_by(|a, b| a.winner == b.winner) {
         let winner = match stretch[0].winner {
             Some(index) => sweeps[index].name.clone(),
-            None => format!("none{}", so_far(stretch)),
+            None => format!("{}none", maybe_in(stretch)),
         };
         let lowest = stretch[0].rate.grouped();
         stretches.push(match stretch {
@@ -106,15 +134,21 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     if stretches.len() > MAX_LISTED {
         if let Some(lost) = contests.iter().find(|contest| contest.winner.is_none()) {
             return format!(
-                "no {noun}{} {goal} at {}/s; the table marks the {best} elsewhere",
-                so_far(std::slice::from_ref(lost)),
+                "{}no {noun} {goal} at {}/s; the table marks the {best} elsewhere",
+                maybe(lost.decision),
                 lost.rate.grouped()
             );
         }
-        return format!("the table marks the {best} {noun} that {goal} at each rate");
+        let highest = highest_common_rate(contests).grouped();
+        return format!(
+            "the table marks the {best} {noun} that {goal} at each rate up to {highest}/s"
+        );
     }
     let winners = listed(&stretches);
-    format!("the {best} {noun} that {goal} is {winners}")
+    let won = contests.iter().filter(|contest| contest.winner.is_some());
+    let decision = won.map(|contest| contest.decision).min();
+    let is = is_or_may_be(decision.unwrap_or(Decision::Met));
+    format!("the {best} {noun} that {goal} {is} {winners}")
 }
 
 /// What a winner has to do: `meets p99 < 2 s`. Being sustained is named too if a run fails only
@@ -124,7 +158,7 @@ fn goal_phrase(contests: &[Contest], sweeps: &[Sweep]) -> String {
     for contest in contests {
         for &index in &contest.entrants {
             if sweeps[index].fails_despite_objective(contest.rate) {
-                return format!("keeps up and meets {objective}");
+                return format!("sustains the rate and meets {objective}");
             }
         }
     }
@@ -160,16 +194,33 @@ pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
         first.context.name(first.first()).to_owned()
     };
 
-    let is_tentative = sweeps
-        .iter()
-        .flat_map(|sweep| sweep.steps())
-        .any(|step| step.tentative && step.verdict.outcome == Outcome::Sustained);
-    let so_far = if is_tentative { " so far" } else { "" };
-    format!("{store}{so_far} sustains {}", sustained_rates(sweeps))
+    let mut decision = Decision::Met;
+    for sweep in sweeps {
+        // The lowest rate counts even if it fails, since the clause then claims that none passes.
+        let mut claimed = sweep.steps().take(count_sustained(sweep).max(1));
+        if claimed.any(is_undecided) {
+            decision = Decision::Undecided;
+        }
+    }
+    let sustains = verb("sustain", decision);
+    format!("{store} {sustains} {}", sustained_rates(sweeps))
 }
 
-/// Lists the sustained rates with their variants. If that list would be hard to read, counts the
-/// sustained runs instead.
+fn is_undecided(step: &StepReport) -> bool {
+    matches!(RunVerdict::of(step), RunVerdict::Undecided(_))
+}
+
+fn has_kept_up(step: &StepReport) -> bool {
+    step.verdict.outcome == Outcome::Sustained
+}
+
+/// The number of rates before the first one that fell behind.
+fn count_sustained(sweep: &Sweep) -> usize {
+    sweep.steps().take_while(|step| has_kept_up(step)).count()
+}
+
+/// Lists the sustained rates with their variants. If that list would be hard to read, names only
+/// the highest and the lowest of those rates.
 fn sustained_rates(sweeps: &[&Sweep]) -> String {
     let groups: Vec<_> = sweeps
         .chunk_by(|a, b| sustained_rate(a) == sustained_rate(b))
@@ -185,11 +236,14 @@ fn sustained_rates(sweeps: &[&Sweep]) -> String {
         );
     }
     if groups.len() > MAX_LISTED || sweeps[0].context.variant.options.len() > 1 {
-        let steps: Vec<_> = sweeps.iter().flat_map(|sweep| sweep.steps()).collect();
-        let sustained = steps
-            .iter()
-            .filter(|step| step.verdict.outcome == Outcome::Sustained);
-        return format!("the rate in {} of {} runs", sustained.count(), steps.len());
+        let mut ranked = sweeps.to_vec();
+        ranked.sort_by_key(|sweep| count_sustained(sweep));
+        return format!(
+            "{} with the best {}, and {} with the worst",
+            sustained_rate(ranked[ranked.len() - 1]),
+            noun_for(sweeps[0]),
+            sustained_rate(ranked[0])
+        );
     }
 
     let mut parts = Vec::new();
@@ -208,15 +262,14 @@ fn sustained_rates(sweeps: &[&Sweep]) -> String {
 
 /// The highest rate up to which a sweep sustains all rates, in words. The objective doesn't count.
 fn sustained_rate(sweep: &Sweep) -> String {
-    let is_sustained = |step: &&StepReport| step.verdict.outcome == Outcome::Sustained;
-    let rate = match sweep.steps().take_while(is_sustained).last() {
+    let rate = match sweep.steps().take(count_sustained(sweep)).last() {
         Some(highest) => format!("{} messages/s", highest.rate.grouped()),
-        None if sweep.steps().any(|step| is_sustained(&step)) => "only higher rates".to_owned(),
+        None if sweep.steps().any(has_kept_up) => "only higher rates".to_owned(),
         None => "no rate".to_owned(),
     };
 
-    match sweep.steps().find(|step| !is_sustained(step)) {
-        Some(failed) if failed.tentative || sweep.context.assess(failed).is_inconclusive() => {
+    match sweep.steps().nth(count_sustained(sweep)) {
+        Some(failed) if is_undecided(failed) => {
             format!("{rate} ({} is undecided)", failed.rate.grouped())
         }
         Some(failed) if sweep.context.assess(failed).has_slow_handlers() => {

@@ -42,11 +42,11 @@ impl Body {
                 body.example_programs = context.example_programs(chosen.shown);
             }
         }
-        // The headline has room for one difference.
+        // The short answer has room for one difference.
         let mut differences = difference_clauses(&gated, chosen.shown.rate).into_iter();
-        body.facts.extend(differences.next());
+        body.comparison = differences.next();
         for clause in differences {
-            body.findings.hints.add(clause);
+            body.findings.details.add(clause);
         }
         body.show_figures_of(chosen, sweeps);
 
@@ -134,10 +134,15 @@ mod tests {
     fn an_interval_is_sustained_up_to_its_first_failure() {
         let mut short = steps(&[(Sustained, 9.0), (Degrading, 9.0), (Sustained, 9.0)]);
         let long = steps(&[(Sustained, 1.0); 3]);
+        let both = answer(&[], &short, &long);
         assert_eq!(
-            answer(&[], &short, &long).headline,
+            both.headline,
             "MinIO sustains 1 messages/s with 100 ms, and 3 messages/s (the highest rate \
-             tried) with 1000 ms. Cost at 3/s is 9.0 times as high with “100 ms” as with “1000 ms”."
+             tried) with 1000 ms."
+        );
+        assert_eq!(
+            both.sentences().caveats[0],
+            "Cost at 3/s is 9.0 times as high with “100 ms” as with “1000 ms”."
         );
 
         short[1].verdict.harness_bound = true;
@@ -152,12 +157,15 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_that_is_only_tentatively_sustained_is_sustained_so_far() {
+    fn a_rate_that_is_only_tentatively_sustained_is_undecided() {
         let short = steps(&[(Sustained, 9.0)]);
         let mut long = short.clone();
         long[0].tentative = true;
         let headline = answer(&[], &short, &long).headline;
-        assert!(headline.contains("MinIO so far sustains"), "{headline}");
+        assert!(
+            headline.contains("too short: MinIO may sustain"),
+            "{headline}"
+        );
     }
 
     #[test]
@@ -175,7 +183,11 @@ mod tests {
 
         let missed = answer(&["p99<1ms"], &short, &long);
         assert_eq!(missed.mark(), '✗');
-        assert!(missed.headline.starts_with("No interval meets p99 < 1 ms."));
+        assert!(
+            missed
+                .headline
+                .starts_with("No interval meets p99 < 1 ms at 1/s or above.")
+        );
     }
 
     #[test]

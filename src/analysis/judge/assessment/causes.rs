@@ -125,7 +125,7 @@ impl OtherLimit {
     }
 }
 
-pub(super) fn has_fallen_behind(outcome: Outcome) -> bool {
+fn has_fallen_behind(outcome: Outcome) -> bool {
     matches!(outcome, Outcome::Degrading | Outcome::Collapsed)
 }
 

@@ -6,7 +6,7 @@ mod check;
 mod doubt;
 mod verdict;
 
-use self::causes::{OtherLimit, causes, has_fallen_behind, limiting_hash_share};
+use self::causes::{OtherLimit, causes, limiting_hash_share};
 use crate::analysis::Assertion;
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
@@ -170,11 +170,6 @@ impl Assessment {
     /// quota.
     pub(crate) fn is_kafka_limited(&self) -> bool {
         self.other_limit == Some(OtherLimit::Kafka)
-    }
-
-    /// Whether the rate fell behind while it was held back.
-    pub(crate) fn is_inconclusive(&self) -> bool {
-        has_fallen_behind(self.outcome) && self.is_held_back()
     }
 
     pub(crate) fn strongest_machine_sign(&self) -> Option<&MachineSign> {

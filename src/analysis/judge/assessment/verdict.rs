@@ -42,6 +42,11 @@ impl RunVerdict {
 }
 
 impl OpenReason {
+    /// Begins a sentence that calls `claim` undecided for this reason.
+    pub(crate) fn qualify(self, claim: &str) -> String {
+        format!("Undecided, since {}: {claim}", self.clause())
+    }
+
     /// The reason as a clause that follows "since".
     pub(crate) fn clause(self) -> &'static str {
         match self {

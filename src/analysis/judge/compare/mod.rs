@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 
 use strum::Display;
 
+use crate::analysis::OpenReason;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::cost::COMMIT_TOLERANCE;
@@ -228,7 +229,7 @@ impl Comparison {
     /// What a bench records of the comparison with its baseline.
     pub(crate) fn to_record(&self) -> ComparisonRecord {
         ComparisonRecord {
-            verdict: self.verdict("the baseline", "this bench"),
+            verdict: self.verdict_in_record("the baseline", "this bench"),
             failures: self.failures.clone(),
             is_left_open_by_clocks: self.is_left_open_by_clocks,
             notes: self.notes.clone(),
@@ -332,8 +333,28 @@ impl Comparison {
         Some(is_better)
     }
 
+    /// Why it is undecided whether the sets differ; `None` if the comparison has a result.
+    pub(crate) fn open_reason(&self) -> Option<OpenReason> {
+        if !self.losses.is_empty() || self.has(Finding::Worse) {
+            return None;
+        }
+        if self.is_left_open_by_clocks {
+            return Some(OpenReason::Clocks);
+        }
+        let has_result = !self.failures.is_empty() || self.has(Finding::Better);
+        (!has_result && self.has(Finding::TooFewRuns)).then_some(OpenReason::FewRuns)
+    }
+
     /// The findings in a sentence, with these names for the sets.
     pub(crate) fn verdict(&self, before: &str, after: &str) -> String {
+        match self.open_reason() {
+            Some(reason) => reason.qualify(&format!("{after} may differ from {before}.")),
+            None => self.verdict_in_record(before, after),
+        }
+    }
+
+    /// The findings in the sentence that a record stores.
+    fn verdict_in_record(&self, before: &str, after: &str) -> String {
         let changes = self.changes_in_words();
         if !self.losses.is_empty() {
             let fault = if self.has_only_duplicates {

@@ -221,5 +221,6 @@ fn meets_cost_limit(bench: &Finished, usd: f64) -> bool {
     let mut record = bench.json(file);
     record["objective"] = vec![format!("cost<{usd}")].into();
     fs::write(bench.path(file), record.to_string()).unwrap();
-    unwrapped(&bench.then("report")).contains("meets cost <")
+    let answer = unwrapped(&bench.then("report"));
+    answer.contains("meets cost <") || answer.contains("may meet cost <")
 }

@@ -17,6 +17,7 @@ mod lists;
 mod marks;
 mod messages;
 mod verdict;
+mod wording;
 
 use super::evidence::{Delivery, Reported, Table};
 use super::scenario::{Commands, Scenario};
@@ -27,6 +28,7 @@ pub(super) use duplicates::{LossyRun, lossy_bench};
 pub(super) use latency::{ConsumerByHand, consumer_by_hand};
 pub(super) use lists::{Cell, Grid, lists};
 pub(super) use messages::producers_by_hand;
+pub(super) use wording::check_wording;
 
 /// An objection, or none.
 type Ruling = Result<(), String>;
