@@ -10,6 +10,9 @@
 //! 4. where the latency comes from
 //! 5. what would save money, if the answer has dollars
 //! 6. a hint on the method
+//!
+//! The page draws the costs, so it leaves the third kind to its folded part, unless the default
+//! retention changes which side is cheaper.
 
 use super::caveat::Caveat;
 use super::finding_list::FindingList;
@@ -47,6 +50,13 @@ pub(super) struct Findings {
     pub(super) details: FindingList<String>,
 }
 
+/// Whether the reader sees the costs as bars.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Costs {
+    Drawn,
+    InWords,
+}
+
 /// The findings formatted as sentences, grouped by where they are shown.
 #[derive(Debug)]
 pub(crate) struct Sentences {
@@ -61,13 +71,22 @@ pub(crate) struct Sentences {
 
 impl Findings {
     /// Puts the findings into words, and divides them between the short answer and the report.
-    pub(super) fn sentences(&self) -> Sentences {
+    pub(super) fn sentences(&self, costs: Costs) -> Sentences {
         let brief_caveats = self.caveats.brief_sentences(&self.sweeps);
         let mut report_only = self.caveats.full_sentences(&self.sweeps);
         report_only.retain(|sentence| !brief_caveats.contains(sentence));
 
+        let mut amounts = Vec::new();
+        for amount in self.amounts() {
+            if costs == Costs::InWords || amount.changes_answer {
+                amounts.push(amount.sentence);
+            } else {
+                report_only.push(amount.sentence);
+            }
+        }
+
         let mut remarks = Vec::new();
-        for sort in self.possible_remarks() {
+        for sort in self.possible_remarks(amounts) {
             for (index, sentence) in sort.into_iter().enumerate() {
                 if index == 0 && remarks.len() < MAX_REMARKS {
                     remarks.push(sentence);
@@ -95,24 +114,49 @@ impl Findings {
 
     /// The sentences that may become remarks, grouped by kind of finding. The most important kind
     /// comes first.
-    fn possible_remarks(&self) -> [Vec<String>; 7] {
+    fn possible_remarks(&self, amounts: Vec<String>) -> Vec<Vec<String>> {
         let costs = match (&self.costs, &self.assumptions) {
             (Some(costs), _) => vec![costs.remark()],
             (None, Some(assumptions)) => vec![sentence(assumptions)],
             (None, None) => Vec::new(),
         };
-        let kafka = self.costs.as_ref().and_then(CostFinding::kafka_clause);
-        let week = self.costs.as_ref().and_then(CostFinding::week_clause);
-        [
-            costs,
-            self.reasons.sentences(&self.sweeps),
-            kafka.iter().map(|clause| sentence(clause)).collect(),
-            week.iter().map(|clause| sentence(clause)).collect(),
-            self.delays.sentences(&self.sweeps),
-            self.saving.iter().map(Saving::to_string).collect(),
-            self.hints.sentences(&self.sweeps),
-        ]
+        let mut kinds = vec![costs, self.reasons.sentences(&self.sweeps)];
+        kinds.extend(amounts.into_iter().map(|amount| vec![amount]));
+        kinds.push(self.delays.sentences(&self.sweeps));
+        kinds.push(self.saving.iter().map(Saving::to_string).collect());
+        kinds.push(self.hints.sentences(&self.sweeps));
+        kinds
     }
+
+    /// Kafka's cost, and both costs at Kafka's default retention.
+    fn amounts(&self) -> Vec<Amount> {
+        let mut amounts = Vec::new();
+        let Some(finding) = &self.costs else {
+            return amounts;
+        };
+        if let Some(clause) = finding.kafka_clause() {
+            amounts.push(Amount {
+                sentence: sentence(&clause),
+                changes_answer: false,
+            });
+        }
+        if let Some(clause) = finding.week_clause()
+            && let Some(week) = finding.costs.for_a_week()
+        {
+            amounts.push(Amount {
+                sentence: sentence(&clause),
+                changes_answer: week.cheaper() != finding.costs.cheaper(),
+            });
+        }
+        amounts
+    }
+}
+
+/// A sentence that gives costs.
+struct Amount {
+    sentence: String,
+    /// Whether another side is cheaper with these costs.
+    changes_answer: bool,
 }
 
 #[cfg(test)]
@@ -149,7 +193,7 @@ mod tests {
             caveats,
             remarks,
             report_only,
-        } = found.sentences();
+        } = found.sentences(Costs::InWords);
         assert_eq!(
             caveats,
             ["This machine may be the limit: it slept. \
@@ -174,7 +218,7 @@ mod tests {
             found.caveats.add_about(Some(subject), caveat);
         }
         assert_eq!(
-            found.sentences().caveats,
+            found.sentences(Costs::InWords).caveats,
             ["Other programs overloaded this machine, taking 90 % of its CPU; repeat the run."]
         );
     }

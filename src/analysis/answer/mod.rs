@@ -40,7 +40,7 @@ use crate::analysis::{Decision, ExamplePrograms, Kind, ReadError, ResultSet, Swe
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
 use explain::Focus;
-use findings::Findings;
+use findings::{Costs, Findings};
 use headline::Headline;
 use wording::{mark, sentence};
 
@@ -225,7 +225,12 @@ impl Answer {
     }
 
     pub(crate) fn sentences(&self) -> Sentences {
-        self.findings.sentences()
+        self.findings.sentences(Costs::InWords)
+    }
+
+    /// The sentences for a page that draws the costs, whose remarks don't repeat them.
+    pub(crate) fn sentences_beside_costs(&self) -> Sentences {
+        self.findings.sentences(Costs::Drawn)
     }
 }
 

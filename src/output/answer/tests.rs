@@ -829,3 +829,41 @@ fn a_narrow_table_keeps_the_percentiles_that_are_judged_or_chosen() {
     );
     assert_eq!(narrow_headings(choose, &[]), ["p50", "p85", "p99"]);
 }
+
+#[test]
+fn a_page_that_draws_kafkas_cost_folds_the_remark_on_it() {
+    let mut sweep = reference().sweeps[STORE_SWEEP].clone();
+    sweep.context.kafka_side.given_usd = Some(600.0);
+    sweep.context.kafka_runs.clear();
+    let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
+    let answer = results.answer().unwrap();
+
+    let amount = "The broker costs $600.".to_owned();
+    let on_page = answer.sentences_beside_costs();
+    assert!(answer.sentences().remarks.contains(&amount), "{answer}");
+    assert!(!on_page.remarks.contains(&amount));
+    assert!(on_page.report_only.contains(&amount));
+}
+
+#[test]
+fn a_report_of_two_searches_names_both_capacities() {
+    let store = &reference().sweeps[STORE_SWEEP];
+    let searches = [("a", 1), ("b", 0)].map(|(name, index)| {
+        let mut sweep = changed(store, name, |_| ());
+        sweep.capacity = Some(Found {
+            rate: sweep.rates[index].result.rate,
+            is_confirmed: true,
+            missed: None,
+            at_least: None,
+        });
+        sweep
+    });
+
+    let results = ResultSet::concluded(Kind::SideBySide, searches.into(), &[]);
+
+    assert_eq!(
+        results.answer().unwrap().headline(),
+        "The capacity is 10,000 messages/s for “b”, and 130,000 messages/s for “a”. \
+         Nothing was lost."
+    );
+}

@@ -44,7 +44,7 @@ fn folded(title: &str, content: &Markup) -> Markup {
 /// The findings that the answer has no room for, and why each rate isn't sustained.
 fn further_findings(results: &ResultSet, answer: &Answer) -> Markup {
     let sweeps = &results.sweeps;
-    let mut findings = answer.sentences().report_only;
+    let mut findings = answer.sentences_beside_costs().report_only;
     for sweep in sweeps {
         for step in sweep.steps() {
             let name = sweep.name_of_run(sweeps, step.rate);

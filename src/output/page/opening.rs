@@ -10,7 +10,7 @@ use super::tables::with_tone;
 use crate::analysis::{Answer, Content, Detail, Kind, ResultSet, Table};
 
 pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
-    let sentences = answer.sentences();
+    let sentences = answer.sentences_beside_costs();
     let notes = results.sweeps.iter().flat_map(|sweep| &sweep.notes);
     html! {
         (verdict(results, answer))
