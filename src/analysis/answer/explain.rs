@@ -138,18 +138,16 @@ impl<'a> Focus<'a> {
             failed.rate == self.shown.rate && failed.verdict.outcome == Outcome::Sustained;
         if !is_explained_by_verdict {
             let subject = self.subject(failed);
-            let reason = failure_reason(failed, context);
+            let mut reason = failure_reason(failed, context);
+            if context.assess(failed).has_slow_handlers() && !has_redeliveries(failed) {
+                reason += &format!("; {MORE_HANDLERS}");
+            }
             findings.reasons.add_about(subject, reason);
         }
         if failed.verdict.outcome != Outcome::Sustained {
             for note in blocked_deliveries(failed) {
                 findings.delays.add_about(self.subject(failed), note);
             }
-        }
-        if context.assess(failed).has_slow_handlers() && !has_redeliveries(failed) {
-            findings
-                .delays
-                .add_about(self.subject(failed), MORE_HANDLERS);
         }
 
         let higher_pass = self
@@ -193,9 +191,12 @@ impl<'a> Focus<'a> {
         }
 
         // A shorter commit interval isn't suggested if the objective is met, because the only
-        // advice in that case is how to save money.
-        // Nor is it suggested if files are full earlier, because no message then waits for its end.
+        // advice in that case is how to save money. It wouldn't help if files are full earlier,
+        // or if producers race for the same versions, since they would then race more often.
+        let run = &self.sweep.info().run;
+        let has_races = run.producers > run.tables && !run.has_group_commit;
         let may_shorten = !meets_objective
+            && !has_races
             && self.sweep.info().full_file_ms(step.rate).is_none()
             && !has_redeliveries(step)
             && can_afford_shorter_interval(step, context)

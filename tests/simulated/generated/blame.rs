@@ -335,6 +335,18 @@ fn a_single_cause_is_named() {
     }
 }
 
+#[test]
+fn producers_that_race_get_no_advice_to_commit_more_often() {
+    let bench = Bench {
+        producers: 3,
+        interval_ms: 500,
+        model: Model::S3,
+        ..Bench::PLAIN
+    };
+    let answer = bench.run().answer;
+    assert!(!answer.contains("shorter --commit-interval"), "{answer}");
+}
+
 /// The drawn benches are too light to fill a consumer's read-ahead.
 #[test]
 #[ignore = "slow"]
