@@ -157,7 +157,7 @@ fn stalls(step: &StepReport) -> Option<String> {
     }
 
     if let Some(seconds) = step.consumer.recovery_seconds {
-        note += &format!("; caught up {seconds:.1} s after its answer");
+        note += &format!("; the messages that it held up had arrived {seconds:.1} s later");
     } else if consumer.count > 0 && step.consumer.ended.has_all() {
         // The consumer noticed the stall and received all messages, yet recorded no recovery time.
         // So no message can have been due after the stall.
