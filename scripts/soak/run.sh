@@ -207,12 +207,12 @@ step_kafka() {
 
 step_kafka-failures() {
   build_with_kafka
-  scripts/with-kafka.sh --brokers 3 python3 -m scripts.soak.kafka_soak --binary "$s3mq" killed frozen
+  scripts/with-kafka.sh --brokers 3 python3 -m benches.kafka_soak --binary "$s3mq" killed frozen
 }
 
 step_kafka-rules() {
   build_with_kafka
-  scripts/with-kafka.sh python3 -m scripts.soak.kafka_soak --binary "$s3mq" distant quota strict
+  scripts/with-kafka.sh python3 -m benches.kafka_soak --binary "$s3mq" distant quota strict
 }
 
 step_install() {
