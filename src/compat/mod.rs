@@ -1,4 +1,4 @@
-//! Maps the file formats, options and library API of earlier releases to the current release
+//! Maps the options and the library API of earlier releases to the current release
 //! (`docs/compatibility.md`). Only `lib.rs` and `cli` import this module. The rest of the crate
 //! uses only the current names and types.
 
@@ -7,7 +7,6 @@ pub mod consumer;
 mod errors;
 pub mod events;
 pub(crate) mod flags;
-pub(crate) mod formats;
 pub(crate) mod names;
 pub mod producer;
 pub mod report;

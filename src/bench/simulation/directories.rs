@@ -6,9 +6,9 @@ use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::analysis::results::ownership::{SUMMARY, is_ours, next_invocation};
+use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet, rates_in};
 use crate::bench::sweep::SweepOptions;
-use crate::compat::formats::upgrade;
 use crate::exit::Exit;
 use crate::model::config::CommitInterval;
 use crate::model::run::Timing;

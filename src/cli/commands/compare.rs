@@ -2,10 +2,10 @@
 
 use clap::Args as ClapArgs;
 
+use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 use crate::cli::flags::stored_results;
 use crate::cli::storage::StorageArgs;
-use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
 use crate::output::console::{Styled, eprint_warning, eprint_wrapped, print_styled};
 use crate::output::{findings, markdown};

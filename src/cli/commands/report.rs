@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::Args as ClapArgs;
 
 use crate::analysis::ResultSet;
+use crate::analysis::results::upgrade::upgrade;
 use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
-use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
 use crate::output::console::{eprint_warning, print_styled, print_verbatim};
 use crate::output::{PartialFile, markdown, page, short_answer};

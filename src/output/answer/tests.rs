@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use super::*;
+use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{
     Comparison, Found, Kind, RateResult, ResultSet, RunSet, Sentences, Sweep, Unfinished,
 };
-use crate::compat::formats::upgrade;
 use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::fixtures::uncertain_fleet;
 use crate::measure::Stage;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::compat::formats::upgrade;
+use crate::analysis::results::upgrade::upgrade;
 use crate::model::result::Outcome;
 
 /// The rates 10,000, 130,000 and 250,000 on MinIO (`delta`), or also on Kafka (`.`).

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use clap::Args as ClapArgs;
 
+use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{Limit, RunCount, RunSet};
 use crate::bench::{Config, Session};
 use crate::cli::commands::compare::{compare, refuse_differences};
-use crate::compat::formats::upgrade;
 use crate::exit::Failure;
 use crate::model::record::{BaselineRecord, Ending};
 use crate::model::result::RunInfo;
