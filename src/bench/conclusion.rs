@@ -26,7 +26,7 @@ impl Session {
             Err(unreadable) => return ran.and(Err(unreadable)),
         };
 
-        warn_of_leftovers(&experiment, self.upgrade);
+        warn_of_leftovers(&experiment);
         let results = ResultSet::of(&experiment);
         for warning in &results.conclusion.misleading_passes {
             eprint_warning(warning);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::Config;
 use crate::analysis::results::ownership::{Origin, RateFile, SUMMARY, is_ours, places_of_sweeps};
-use crate::analysis::{Attempt, Experiment, RateResult, Upgrade, rates_in, read_record};
+use crate::analysis::{Attempt, Experiment, RateResult, rates_in, read_record};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
@@ -62,8 +62,8 @@ pub(super) fn announce(output_dir: &Path, record: &Record) {
 
 /// Warns if results with other settings lie beside those of `experiment`. s3mq's readers leave them
 /// out, but a script that reads all CSV files would mix them in.
-pub(super) fn warn_of_leftovers(experiment: &Experiment, upgrade: Upgrade) {
-    let files = leftovers(experiment, upgrade);
+pub(super) fn warn_of_leftovers(experiment: &Experiment) {
+    let files = leftovers(experiment);
     if files.is_empty() {
         return;
     }
@@ -77,7 +77,7 @@ pub(super) fn warn_of_leftovers(experiment: &Experiment, upgrade: Upgrade) {
 
 /// The rates of earlier commands whose settings differ from those of every run of `experiment`, as
 /// patterns like those of [`replaced_files`].
-fn leftovers(experiment: &Experiment, upgrade: Upgrade) -> Vec<PathBuf> {
+fn leftovers(experiment: &Experiment) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let sweeps = experiment.sweeps.iter();
     let own: Vec<_> = sweeps.flat_map(|sweep| &sweep.finished).collect();
@@ -91,7 +91,7 @@ fn leftovers(experiment: &Experiment, upgrade: Upgrade) -> Vec<PathBuf> {
             if !file.is_result() || own.iter().any(|result| result.file == file.path) {
                 continue;
             }
-            let Ok(earlier) = RateResult::read(&file, upgrade) else {
+            let Ok(earlier) = RateResult::read(&file) else {
                 continue;
             };
             // A subdirectory that the user has named is no part of this one's results.

@@ -56,7 +56,6 @@ fn latest_command(session: &Session) -> Result<Option<Experiment>, Failure> {
     let output_dir = session.recorder.output_dir();
     let finder = Finder {
         figures: Figures::OnlyFinished,
-        upgrade: session.upgrade,
     };
     let mut found = finder
         .find(output_dir)

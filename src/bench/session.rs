@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::run::Run;
 use super::{BenchError, Config, Console, Recorder, earlier, unless_stopped};
-use crate::analysis::{Experiment, Upgrade};
+use crate::analysis::Experiment;
 use crate::exit::{Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
@@ -34,8 +34,6 @@ pub(crate) struct Session {
     pub(crate) given_timing: Timing,
     /// The value of `--poll-interval-ms`. Its default depends on the commit interval.
     pub(crate) given_poll_interval_ms: Option<u64>,
-    /// Converts a result file to the current format when the file is read.
-    pub(crate) upgrade: Upgrade,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,
     /// Keeps other benches out of the output directory.
@@ -106,8 +104,7 @@ impl Session {
     /// The command's record so far, with the results that it has on the disk.
     pub(crate) fn experiment(&self) -> Result<Experiment, Failure> {
         let record = self.recorder.record().clone();
-        Experiment::load(self.recorder.output_dir(), record, self.upgrade)
-            .map_err(Failure::runtime_from)
+        Experiment::load(self.recorder.output_dir(), record).map_err(Failure::runtime_from)
     }
 
     /// Ends the command, whose runs had the result `ran`. Prints the answer, stores the results and

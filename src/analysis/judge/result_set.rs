@@ -12,8 +12,7 @@ use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
 use crate::analysis::results::sweep::span_variants;
 use crate::analysis::{
-    Assertion, Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet,
-    Sweep, Upgrade,
+    Assertion, Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet, Sweep,
 };
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
@@ -159,10 +158,9 @@ impl ResultSet {
     ///
     /// # Errors
     /// If a directory has no results, they can't be read, or their objective can't be judged.
-    pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
+    pub(crate) fn read(given: &[PathBuf]) -> Result<Self, ReadError> {
         let finder = Finder {
             figures: Figures::AlsoPartial,
-            upgrade,
         };
         let mut sets = Vec::new();
         for directory in given {

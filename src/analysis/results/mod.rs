@@ -9,5 +9,5 @@ pub(super) mod read_error;
 pub(super) mod settings;
 pub(super) mod sweep;
 pub(crate) mod timeline;
-pub(crate) mod upgrade;
+mod upgrade;
 pub(super) mod workload;

@@ -8,15 +8,12 @@ use serde_json::Value;
 
 use crate::analysis::results::ownership::{Origin, RateFile};
 use crate::analysis::results::settings::{differing_settings, quoted_name, refit_note};
+use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{MissingFields, ReadError, Settings};
 use crate::cost::add_unmeasured_costs;
 use crate::input;
 use crate::model::record::InvocationKey;
-use crate::model::result::{FormatError, RunInfo, StepReport};
-
-/// A function that converts the content of a `{rate}.json` to the current format, or fails if it
-/// can't. Only one function knows the earlier formats, and each command passes it in.
-pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, FormatError>;
+use crate::model::result::{RunInfo, StepReport};
 
 /// A rate of a finished sweep, as read from `{rate}.json`.
 #[derive(Clone, Debug, Deserialize)]
@@ -55,7 +52,7 @@ pub(crate) struct Interval {
 
 impl RateResult {
     /// Reads a `{rate}.json`, or a `{rate}.json.partial`.
-    pub(crate) fn read(file: &RateFile, upgrade: Upgrade) -> Result<Self, ReadError> {
+    pub(crate) fn read(file: &RateFile) -> Result<Self, ReadError> {
         let path = &file.path;
         let bytes = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
         let mut content: Value =

@@ -7,9 +7,7 @@ use super::context::parse_conditions;
 use super::ownership::RateFile;
 use super::rate_result::mixed_setting;
 use super::settings::quoted_name;
-use crate::analysis::{
-    Attempt, Found, RateResult, ReadError, RunContext, Search, Upgrade, interval_name,
-};
+use crate::analysis::{Attempt, Found, RateResult, ReadError, RunContext, Search, interval_name};
 use crate::model::record::{CommandKind, Record, RunState, SweepRecord};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
@@ -67,7 +65,6 @@ impl Sweep {
         directory: &Path,
         record: &Record,
         planned: &SweepRecord,
-        upgrade: Upgrade,
     ) -> Result<Option<Self>, ReadError> {
         let mut files = RateFile::all_in(directory);
         // A copy of the directory may still have the partial files of runs that finished later.
@@ -80,7 +77,7 @@ impl Sweep {
             .filter(|file| file.is_json && file.path.is_file())
         {
             let is_expected = !file.is_partial && planned.has_run(file.rate, RunState::Finished);
-            let rate = match RateResult::read(file, upgrade) {
+            let rate = match RateResult::read(file) {
                 Ok(rate) if rate.invocation_key() == record.invocation => rate,
                 Err(error) if is_expected => return Err(error),
                 // The file is of another command or of the user, or it is partial and truncated.

@@ -10,7 +10,7 @@ use crate::model::variant::VariedOption;
 
 /// Upgrades the content of a `{rate}.json` to the format that this build writes. JSON that isn't a
 /// result causes no error here, because deserialization rejects it later.
-pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
+pub(super) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
     let format = match file.get(FORMAT_FIELD) {
         Some(version) => readable_format(version)?,
         None if file.pointer("/result/producers").is_some() => 2,

@@ -6,7 +6,6 @@ use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::analysis::results::ownership::{SUMMARY, is_ours, next_invocation};
-use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet, rates_in};
 use crate::bench::sweep::SweepOptions;
 use crate::exit::Exit;
@@ -53,7 +52,6 @@ fn run_command(
             transports: vec![Box::new(memory.clone())],
             launcher: Box::new(Fake(move |actor: Actor| actor.play(memory.clone()))),
             recorder: Recorder::new(kind, &config, None, str::to_owned),
-            upgrade,
             stop: CancellationToken::new(),
             console: Console::new(true),
             _output_lock: tempfile::tempfile().unwrap(),
@@ -76,7 +74,7 @@ fn bench_in(year: u32, directory: &Path, rates: &str, repeat: u16) -> Result<(),
 
 fn find(directory: &Path) -> Result<Vec<Experiment>, ReadError> {
     let figures = Figures::OnlyFinished;
-    Finder { figures, upgrade }.require(directory)
+    Finder { figures }.require(directory)
 }
 
 #[track_caller]
@@ -104,7 +102,7 @@ fn counted(directory: &Path) -> Vec<String> {
 /// The rates of the report, which must be those of the summary.
 #[track_caller]
 fn reported(directory: &Path) -> Vec<String> {
-    let results = ResultSet::read(&[directory.to_owned()], upgrade).unwrap();
+    let results = ResultSet::read(&[directory.to_owned()]).unwrap();
     let rates: Vec<_> = results.sweeps[0]
         .steps()
         .map(|step| step.rate.to_string())

@@ -3,7 +3,6 @@
 use std::fs;
 
 use super::*;
-use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{ResultSet, RunSet, rates_in};
 
 /// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run
@@ -54,7 +53,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
 
         interrupt(directory.path(), flags, 20.1, Actor::play);
 
-        let study = ResultSet::read(&[directory.path().to_owned()], upgrade).unwrap();
+        let study = ResultSet::read(&[directory.path().to_owned()]).unwrap();
         let step = study.sweeps[0].first();
         assert!(study.conclusion.is_partial(), "{:?}", step.verdict);
         assert_eq!(
@@ -75,7 +74,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
 
         crate::output::page::page(&study, &study.answer().unwrap()).unwrap();
         assert!(rates_in(directory.path()).is_empty());
-        assert!(RunSet::below(&[directory.path().to_owned()], upgrade).is_err());
+        assert!(RunSet::below(&[directory.path().to_owned()]).is_err());
     }
 }
 
@@ -87,7 +86,7 @@ fn a_process_without_a_final_report_does_not_delay_the_exit() {
         actor.play(memory).await;
         std::future::pending().await
     });
-    assert!(ResultSet::read(&[directory.path().to_owned()], upgrade).is_err());
+    assert!(ResultSet::read(&[directory.path().to_owned()]).is_err());
 }
 
 #[test]
@@ -112,7 +111,7 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         interrupt(&path, "", seconds, Actor::play);
 
         assert!(read() == before);
-        let shown = ResultSet::read(&[path], upgrade).unwrap();
+        let shown = ResultSet::read(&[path]).unwrap();
         assert!(shown.conclusion.is_partial());
         assert_eq!(shown.conclusion.is_outdated, !has_figures);
         assert_eq!(shown.sweeps[0].rates.len(), if has_figures { 1 } else { 2 });

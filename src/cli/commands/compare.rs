@@ -2,7 +2,6 @@
 
 use clap::Args as ClapArgs;
 
-use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 use crate::cli::flags::stored_results;
 use crate::cli::storage::StorageArgs;
@@ -51,8 +50,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let downloads = stored_results::fetch(all_paths, &args.storage).await?;
 
     let unreadable = |error| downloads.failure_with_addresses(Failure::usage_from(error));
-    let before = RunSet::below(&before, upgrade).map_err(unreadable)?;
-    let after = RunSet::below(&after, upgrade).map_err(unreadable)?;
+    let before = RunSet::below(&before).map_err(unreadable)?;
+    let after = RunSet::below(&after).map_err(unreadable)?;
     let run_counts = [
         RunCount {
             name: &args.before,

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use clap::Args as ClapArgs;
 
 use crate::analysis::ResultSet;
-use crate::analysis::results::upgrade::upgrade;
 use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
@@ -43,7 +42,7 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
 }
 
 fn report(args: Args, downloads: &Downloads) -> Result<Exit, Failure> {
-    let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage_from)?;
+    let results = ResultSet::read(&args.directories).map_err(Failure::usage_from)?;
     for sweep in &results.sweeps {
         for note in &sweep.notes {
             eprint_warning(&downloads.with_addresses(note));

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{
     Comparison, Found, Kind, RateResult, ResultSet, RunSet, Sentences, Sweep, Unfinished,
 };
@@ -29,7 +28,7 @@ const KAFKA_SWEEP: usize = 1;
 fn stored(directories: &[&str]) -> ResultSet {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let paths: Vec<_> = directories.iter().map(|name| root.join(name)).collect();
-    ResultSet::read(&paths, upgrade).unwrap()
+    ResultSet::read(&paths).unwrap()
 }
 
 fn reference() -> ResultSet {

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::analysis::results::upgrade::upgrade;
 use crate::model::result::Outcome;
 
 /// The rates 10,000, 130,000 and 250,000 on MinIO (`delta`), or also on Kafka (`.`).
 fn reference(directory: &str) -> ResultSet {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let path = root.join("tests/results/reference").join(directory);
-    ResultSet::read(&[path], upgrade).unwrap()
+    ResultSet::read(&[path]).unwrap()
 }
 
 fn picture_of(results: &ResultSet) -> String {

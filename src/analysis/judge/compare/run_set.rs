@@ -8,7 +8,6 @@ use super::{Point, is_mixed};
 use crate::analysis::results::settings::{differing_settings, display_name, refit_note};
 use crate::analysis::{
     Conclusion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Unfinished,
-    Upgrade,
 };
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
@@ -49,8 +48,8 @@ impl RunSet {
     ///
     /// # Errors
     /// If a directory has no results, or they can't be read.
-    pub(crate) fn named(names: &str, upgrade: Upgrade) -> Result<Self, ReadError> {
-        Self::below(&Self::paths(names), upgrade)
+    pub(crate) fn named(names: &str) -> Result<Self, ReadError> {
+        Self::below(&Self::paths(names))
     }
 
     /// Splits a list of paths at its commas, unless the whole text names an existing path.
@@ -63,10 +62,9 @@ impl RunSet {
     }
 
     /// Reads the runs in these directories, or in their subdirectories.
-    pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
+    pub(crate) fn below(given: &[PathBuf]) -> Result<Self, ReadError> {
         let finder = Finder {
             figures: Figures::OnlyFinished,
-            upgrade,
         };
         let mut experiments = Vec::new();
         for directory in given {

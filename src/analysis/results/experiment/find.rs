@@ -7,7 +7,7 @@ use std::path::Path;
 use super::stored::StoredRecords;
 use super::{Experiment, guess, read_record};
 use crate::analysis::results::ownership::{places_of_sweeps, rates_in, why_no_results};
-use crate::analysis::{Conclusion, ReadError, Upgrade};
+use crate::analysis::{Conclusion, ReadError};
 use crate::model::record::{Ending, Record};
 
 /// Which figures a reader can use.
@@ -20,7 +20,6 @@ pub(crate) enum Figures {
 
 pub(crate) struct Finder {
     pub(crate) figures: Figures,
-    pub(crate) upgrade: Upgrade,
 }
 
 impl Finder {
@@ -76,7 +75,7 @@ impl Finder {
     fn finished_in(&self, directory: &Path) -> Result<Option<Experiment>, ReadError> {
         match read_record(&directory.join(Record::FILE)) {
             Ok(Some(record)) if record.ending == Some(Ending::Finished) => {
-                Experiment::load(directory, record, self.upgrade).map(Some)
+                Experiment::load(directory, record).map(Some)
             }
             _ => Ok(None),
         }
@@ -97,7 +96,7 @@ impl Finder {
         let stored = StoredRecords::read(directory);
         let mut found = Vec::new();
         for record in stored.records {
-            let experiment = Experiment::load(directory, record, self.upgrade)?;
+            let experiment = Experiment::load(directory, record)?;
             if !self.was_removed(&experiment) {
                 append_earlier(&mut found, vec![experiment]);
             }
@@ -107,10 +106,10 @@ impl Finder {
         }
 
         if !self.has_figures(&found)
-            && let Some(record) = guess::record(directory, self.upgrade)?
+            && let Some(record) = guess::record(directory)?
             && (record.has_results() || found.is_empty())
         {
-            let guessed = Experiment::load(directory, record, self.upgrade)?;
+            let guessed = Experiment::load(directory, record)?;
             append_earlier(&mut found, vec![guessed]);
         }
         if let Some(latest) = found.first_mut() {

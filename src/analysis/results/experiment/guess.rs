@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::analysis::results::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
-use crate::analysis::{Attempt, RateResult, ReadError, Upgrade};
+use crate::analysis::{Attempt, RateResult, ReadError};
 use crate::model::record::{
     CommandKind, Ending, InvocationKey, Record, RunRecord, RunState, SweepRecord,
 };
@@ -61,10 +61,10 @@ pub(super) fn is_named_like_repetition(record: &Record, place: &str) -> bool {
 ///
 /// # Errors
 /// If another bench has replaced one of the command's repetitions.
-pub(super) fn record(directory: &Path, upgrade: Upgrade) -> Result<Option<Record>, ReadError> {
+pub(super) fn record(directory: &Path) -> Result<Option<Record>, ReadError> {
     let mut places = Vec::new();
     for name in places_of_sweeps(directory) {
-        places.extend(Place::read(directory, name, upgrade));
+        places.extend(Place::read(directory, name));
     }
     places.sort_by_key(Place::first_due_us);
 
@@ -196,7 +196,7 @@ struct Place {
 
 impl Place {
     /// Reads the subdirectory `name`; `None` if it has no files of a run.
-    fn read(directory: &Path, name: String, upgrade: Upgrade) -> Option<Self> {
+    fn read(directory: &Path, name: String) -> Option<Self> {
         let path = directory.join(&name);
         let mut files = RateFile::all_in(&path);
         files.retain(|file| file.is_partial || file.is_result());
@@ -228,13 +228,13 @@ impl Place {
             has_finished_run,
         };
         for file in &files {
-            place.add(file, upgrade);
+            place.add(file);
         }
         Some(place)
     }
 
     /// Adds the run of a file, unless the file is of an earlier command.
-    fn add(&mut self, file: &RateFile, upgrade: Upgrade) {
+    fn add(&mut self, file: &RateFile) {
         let key = Origin::read(file).map(|origin| origin.key());
         // A damaged result counts as a run, so that reading the experiment fails.
         let is_damaged = key.is_none() && !file.is_partial;
@@ -248,7 +248,7 @@ impl Place {
         };
         self.sweep.runs.push(RunRecord::new(file.rate, state));
         if key.is_some()
-            && let Ok(rate) = RateResult::read(file, upgrade)
+            && let Ok(rate) = RateResult::read(file)
         {
             self.sweep.variant = rate.run.variant.clone();
             self.results.push(rate);

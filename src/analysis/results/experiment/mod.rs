@@ -11,7 +11,7 @@ mod stored;
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::{RateResult, ReadError, Sweep, Upgrade};
+use crate::analysis::{RateResult, ReadError, Sweep};
 use crate::model::record::{Record, SweepRecord};
 
 pub(crate) use completion::{LostRun, Unfinished};
@@ -36,15 +36,11 @@ impl Experiment {
     ///
     /// # Errors
     /// If one of these results is damaged.
-    pub(crate) fn load(
-        directory: &Path,
-        mut record: Record,
-        upgrade: Upgrade,
-    ) -> Result<Self, ReadError> {
+    pub(crate) fn load(directory: &Path, mut record: Record) -> Result<Self, ReadError> {
         let mut sweeps = Vec::new();
         for index in 0..record.sweeps.len() {
             let path = record.sweeps[index].path_in(directory);
-            let sweep = Sweep::load(&path, &record, &record.sweeps[index], upgrade)?;
+            let sweep = Sweep::load(&path, &record, &record.sweeps[index])?;
             let results = sweep.as_ref().map_or(&[][..], |sweep| &sweep.finished);
             completion::add_losses_of_summary(directory, &mut record.sweeps[index], results);
             sweeps.extend(sweep);

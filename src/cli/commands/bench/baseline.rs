@@ -4,7 +4,6 @@ use std::path::Path;
 
 use clap::Args as ClapArgs;
 
-use crate::analysis::results::upgrade::upgrade;
 use crate::analysis::{Limit, RunCount, RunSet};
 use crate::bench::{Config, Session};
 use crate::cli::commands::compare::{compare, refuse_differences};
@@ -50,7 +49,7 @@ impl BaselineArgs {
             )));
         }
 
-        let runs = RunSet::named(names, upgrade).map_err(Failure::usage_from)?;
+        let runs = RunSet::named(names).map_err(Failure::usage_from)?;
         let run_counts = [
             RunCount {
                 name: "the baseline",

@@ -9,7 +9,6 @@ use tokio_util::sync::CancellationToken;
 use super::SetupArgs;
 use super::setup::{Setup, VariantSetup};
 use crate::analysis::results::ownership::next_invocation;
-use crate::analysis::results::upgrade::upgrade;
 use crate::bench::sweep::SweepOptions;
 use crate::bench::{BenchError, Config, Console, Recorder, Session};
 use crate::cli::VERSION;
@@ -86,7 +85,6 @@ impl Setup {
             transports: connections.transports,
             launcher: connections.launcher,
             recorder,
-            upgrade,
             given_timing: args.run.timing(),
             given_poll_interval_ms: args.poll.poll_interval_ms,
             stop,
