@@ -20,7 +20,7 @@ pub(crate) fn check(
     let seconds = run.duration;
     for assertion in assertions {
         assertion
-            .check(rates, &run.percentiles)
+            .check(rates, &run.consumer_args.percentiles)
             .map_err(|error| Failure::usage(format!("{option} {error}")))?;
         if let Some(rate) = rate_with_too_few_messages(assertion, rates, run) {
             let advice = duration_advice(assertions, rates, run);

@@ -46,7 +46,7 @@ pub(super) fn consumer(
     run: &RunSettings,
     lost_leases: &[LostLease],
 ) -> Option<ConsumerTotals> {
-    let percentiles = &run.percentiles;
+    let percentiles = &run.consumer_args.percentiles;
     let mut subscription_names = run.subscription.names();
     let mut total_sample = Sample::default();
     let mut groups = Vec::new();

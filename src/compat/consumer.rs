@@ -10,6 +10,7 @@ use super::errors::consumer_error;
 use super::events::{Consumed, Event, report_if_released};
 use crate::measure::{PercentileRow, Percentiles, Sample};
 use crate::model::client::Client;
+use crate::model::config::{StoredConsumerArgs, defaults};
 use crate::model::events;
 use crate::model::settings::{ConsumerSettings, OutputSettings, ReceiverSettings};
 use crate::roles::consumer;
@@ -136,6 +137,9 @@ pub async fn run(
     } else {
         None
     };
+    // An option that was added after the release of `Config` has its default.
+    let mut args: StoredConsumerArgs = defaults();
+    args.percentiles = config.percentiles;
     let settings = ConsumerSettings {
         anchor: config.queue.anchor.clone(),
         expected_messages: config.expected_messages,
@@ -146,7 +150,7 @@ pub async fn run(
         drain_timeout: config.drain_timeout,
         pause,
         timeline_interval: config.interval,
-        percentiles: config.percentiles,
+        args,
         receiver: ReceiverSettings {
             subscription: subscription.clone(),
             wait_timeout: config.wait_timeout,

@@ -248,7 +248,7 @@ impl Role {
             drain_timeout: no_timeout,
             pause: self.pause(),
             timeline_interval: run.timeline_interval.as_duration(),
-            percentiles: run.percentiles.clone(),
+            args: run.consumer_args.clone(),
             receiver: ReceiverSettings {
                 client: run.client,
                 start: self

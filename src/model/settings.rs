@@ -9,12 +9,11 @@ use std::time::Duration;
 use super::client::Client;
 use super::config::{
     CommitInterval, ConsumerFiles, DEFAULT_COMMIT_MS, FlowArgs, MessageArgs, PollPolicy,
-    Subscribed, defaults,
+    StoredConsumerArgs, Subscribed, defaults,
 };
 use super::units::Seconds;
 use super::workload::{Keys, Records, RowTable, Schedule};
 use crate::exit::Failure;
-use crate::measure::Percentiles;
 use s3mq_clock::Anchor;
 use s3mq_queue::{Poll, StartAt, SubscriptionName};
 
@@ -88,7 +87,7 @@ pub(crate) struct ConsumerSettings {
     pub(crate) drain_timeout: Duration,
     pub(crate) pause: Option<Pause>,
     pub(crate) timeline_interval: Duration,
-    pub(crate) percentiles: Percentiles,
+    pub(crate) args: StoredConsumerArgs,
     pub(crate) receiver: ReceiverSettings,
     pub(crate) output: OutputSettings,
 }

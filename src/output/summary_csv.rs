@@ -235,7 +235,7 @@ fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
 fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let latency = step.consumer.latency.as_ref();
     row.count("measured", latency.map_or(0, |latency| latency.count));
-    for percentile in info.run.percentiles.iter() {
+    for percentile in info.run.consumer_args.percentiles.iter() {
         let measured = &step.consumer.percentiles;
         let value = measured.iter().find(|value| value.percentile == percentile);
         row.time_us(&format!("p{percentile}"), value.map(|value| value.us));

@@ -117,7 +117,7 @@ impl Settings {
         self.clear_incidental();
         let info = &mut self.info;
         info.broker_usd_per_month = None;
-        info.run.percentiles = Default::default();
+        info.run.consumer_args.percentiles = Default::default();
         if let Some(faults) = &mut info.faults {
             // Only the fault rules count, not the file or flag that they came from.
             faults.file = Default::default();

@@ -189,7 +189,7 @@ fn rss_growth(timeline: &WholeTimeline, run: &RunSettings) -> RssGrowth {
 
 /// The confidence intervals of the user's percentiles and of the default percentiles.
 fn confidence_intervals(timeline: &WholeTimeline, run: &RunSettings) -> Vec<Bounds> {
-    let percentiles = run.percentiles.with_defaults();
+    let percentiles = run.consumer_args.percentiles.with_defaults();
     timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
 }
 

@@ -39,7 +39,7 @@ impl StepState {
         let commit_spacing = run.commit_interval.as_duration().max(message_spacing);
         let timeline = Timeline::new(
             run.timeline_interval.as_duration(),
-            run.percentiles.clone(),
+            run.consumer_args.percentiles.clone(),
             (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
             Sections::new(commit_spacing, run.arrival.pacing()),
         );

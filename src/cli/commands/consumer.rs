@@ -9,9 +9,11 @@ use crate::cli::flags::client::ClientFlags;
 use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::storage::StorageArgs;
-use crate::compat::flags::{PercentileArgs, PollArgs, TimelineArgs};
+use crate::compat::flags::{PollArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
-use crate::model::config::{CommitArgs, ConsumerFiles, FlowArgs, SubscriptionArgs};
+use crate::model::config::{
+    CommitArgs, ConsumerFiles, FlowArgs, StoredConsumerArgs, SubscriptionArgs,
+};
 use crate::model::settings::{
     ConsumerSettings, DEFAULT_WAIT_TIMEOUT, OutputSettings, Pause, ReceiverSettings,
 };
@@ -120,7 +122,7 @@ struct ConsumerArgs {
     timeline: TimelineArgs,
 
     #[command(flatten)]
-    reported: PercentileArgs,
+    stored: StoredConsumerArgs,
 
     /// Where to begin: `earliest`, `latest`, `snapshot` (the rows that the table has now), a
     /// version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h)
@@ -191,7 +193,7 @@ impl ConsumerArgs {
             drain_timeout: self.drain_timeout_seconds.as_duration(),
             pause: self.pause(),
             timeline_interval: self.timeline.interval_seconds.as_duration(),
-            percentiles: self.reported.percentiles,
+            args: self.stored,
             receiver: ReceiverSettings {
                 client: self.client.client,
                 start: self.start,

@@ -1,12 +1,38 @@
-//! The flags for a consumer's files, and for how far it reads ahead.
+//! The flags for what a consumer measures, for its files, and for how far it reads ahead.
 
 use std::path::PathBuf;
 
 use clap::Args;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::measure::Percentiles;
 use crate::model::units::{count, parse_bytes};
 use s3mq_queue::command::ConsumerSettings;
+
+/// The options that `consumer` and a bench share. A bench stores them with its results, and its
+/// consumers get them as they were given.
+#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct StoredConsumerArgs {
+    /// Percentiles to report in {rate}.intervals.csv, the JSON and the summary. {rate}.csv always
+    /// has 50,75,85,95,99
+    #[arg(long, value_name = "LIST", default_value_t = Percentiles::default())]
+    #[serde(with = "crate::model::text")]
+    #[schemars(
+        with = "String",
+        description = "The percentiles that `{rate}.intervals.csv`, the JSON and the summary report."
+    )]
+    pub(crate) percentiles: Percentiles,
+}
+
+impl StoredConsumerArgs {
+    /// The options for a run on Kafka. Those that only tables have get their defaults.
+    pub(crate) fn for_kafka(&self) -> Self {
+        Self {
+            percentiles: self.percentiles.clone(),
+        }
+    }
+}
 
 /// The files that a consumer writes.
 #[derive(Clone, Debug, Default, Args, Serialize, Deserialize)]

@@ -21,7 +21,7 @@ use s3mq_queue::RetentionOptions;
 use s3mq_queue::storage::Prefix;
 
 pub(crate) use conflict::FlagConflict;
-pub(crate) use consumer::{ConsumerFiles, FlowArgs};
+pub(crate) use consumer::{ConsumerFiles, FlowArgs, StoredConsumerArgs};
 pub(crate) use message::{
     COMPRESSION_WINDOW_BYTES, CompressibilityArgs, RecordStats, compresses_too_well,
 };

@@ -7,12 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::client::Client;
-use super::config::{CommitInterval, SubscriptionArgs};
+use super::config::{CommitInterval, StoredConsumerArgs, SubscriptionArgs};
 use super::groups::Assignment;
-use super::text;
 use super::units::Seconds;
 use super::workload::{Arrival, KeyDistribution, Keys, PartitionBy};
-use crate::measure::Percentiles;
 
 pub(crate) use resolve::Timing;
 
@@ -75,10 +73,9 @@ pub(crate) struct RunSettings {
     /// The length of the intervals in which figures over time are reported.
     #[serde(rename = "interval_seconds")]
     pub(crate) timeline_interval: Seconds,
-    /// The percentiles that `{rate}.intervals.csv`, the JSON and the summary report.
-    #[serde(with = "text")]
-    #[schemars(with = "String")]
-    pub(crate) percentiles: Percentiles,
+    /// The options that each consumer gets as they were given.
+    #[serde(flatten)]
+    pub(crate) consumer_args: StoredConsumerArgs,
     /// The warm-up, which is not measured. It is rounded up to whole commit intervals.
     #[serde(default, deserialize_with = "null_as_default")]
     #[schemars(with = "Option<f64>")]

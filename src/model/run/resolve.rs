@@ -67,6 +67,7 @@ impl RunSettings {
         self.preload_versions = 0;
         self.retention = None;
         self.subscription = self.subscription.as_group();
+        self.consumer_args = self.consumer_args.for_kafka();
     }
 
     /// Checks that the producers can be divided among the tables, and that there aren't too many

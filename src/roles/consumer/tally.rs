@@ -467,7 +467,7 @@ impl<'a> Tally<'a> {
             warmup,
             beyond_window,
             latency: total.latencies.summary(),
-            percentiles: self.settings.percentiles.of(&total.latencies),
+            percentiles: self.settings.args.percentiles.of(&total.latencies),
             latency_since_handed_over: total.since_handed_over.summary(),
             stages: total.stages.summary(),
             negative_latencies: total.latencies.negative(),

@@ -7,12 +7,10 @@ use clap::Args;
 use super::CommitIntervals;
 use crate::cli::flags::checkpoints::CheckpointFlags;
 use crate::cli::flags::client::ClientFlags;
-use crate::compat::flags::{
-    ArrivalArgs, KeyArgs, PercentileArgs, ProcessArgs, RetentionArgs, TimelineArgs,
-};
+use crate::compat::flags::{ArrivalArgs, KeyArgs, ProcessArgs, RetentionArgs, TimelineArgs};
 use crate::model::config::{
-    FlagConflict, GroupCommitArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED, SubscriptionArgs,
-    repeatable_subscription,
+    FlagConflict, GroupCommitArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED, StoredConsumerArgs,
+    SubscriptionArgs, repeatable_subscription,
 };
 use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};
@@ -82,7 +80,7 @@ pub(crate) struct RunFlags {
     timeline: TimelineArgs,
 
     #[command(flatten)]
-    percentiles: PercentileArgs,
+    consumer_args: StoredConsumerArgs,
 
     /// Warm-up that is not measured, rounded up to whole commit intervals [default: a tenth of
     /// --duration, at most 30]
@@ -120,7 +118,7 @@ impl RunFlags {
             consumer_pause: self.consumer_pause,
             subscription: self.subscription.clone(),
             timeline_interval: self.timeline.interval_seconds,
-            percentiles: self.percentiles.percentiles.clone(),
+            consumer_args: self.consumer_args.clone(),
             warmup_seconds: self.warmup_seconds.unwrap_or(0.0),
             measured_seconds: 0.0,
         }
