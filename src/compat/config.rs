@@ -4,10 +4,7 @@
 use s3mq_queue::command::ConsumerSettings;
 use s3mq_queue::{ConsumerOptions, Lake, SubscriptionName, SubscriptionOptions};
 
-pub use super::flags::{
-    ArrivalArgs, CheckpointArgs, KeyArgs, PercentileArgs, PollArgs, ProcessArgs, RetentionArgs,
-    RunArgs, TimelineArgs,
-};
+pub use super::flags::{PercentileArgs, RunArgs};
 pub use crate::model::config::*;
 
 /// The settings for consuming a subscription.

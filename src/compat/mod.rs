@@ -6,7 +6,7 @@ pub mod config;
 pub mod consumer;
 mod errors;
 pub mod events;
-pub(crate) mod flags;
+mod flags;
 pub(crate) mod names;
 pub mod producer;
 pub mod report;

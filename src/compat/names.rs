@@ -7,7 +7,7 @@ use std::str::FromStr;
 use clap::{Arg, Command};
 use toml::Table;
 
-use super::flags::ProcessArgs;
+use crate::model::config::ProcessArgs;
 use s3mq_queue::command::user_text::parse_switch;
 use s3mq_server::read_toml;
 

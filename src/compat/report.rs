@@ -9,8 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::flags::{PollArgs, RunArgs};
-use crate::model::config::{CommitInterval, MessageArgs};
+use super::flags::RunArgs;
+use crate::model::config::{CommitInterval, MessageArgs, PollArgs};
 use crate::model::events::{
     Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,
 };

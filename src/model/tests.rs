@@ -3,7 +3,7 @@
 
 use clap::Parser;
 
-use super::config::{CompressibilityArgs, MessageArgs, defaults};
+use super::config::{CompressibilityArgs, MessageArgs, PollArgs, defaults};
 use super::cost::Prices;
 use super::record::Record;
 use super::result::{Deadlines, ResultFile, RunInfo};
@@ -11,7 +11,7 @@ use super::run::RunSettings;
 use super::units::Seconds;
 use super::workload::{KeyColumn, RowTable, RowsInfo};
 use crate::cli::RunFlags;
-use crate::compat::flags::{PollArgs, RunArgs};
+use crate::compat::config::RunArgs;
 use crate::system::machine::Machine;
 
 /// The description of a run with these options.

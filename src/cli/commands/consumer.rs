@@ -9,10 +9,10 @@ use crate::cli::flags::client::ClientFlags;
 use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::storage::StorageArgs;
-use crate::compat::flags::{PollArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{
-    CommitArgs, ConsumerFiles, FlowArgs, StoredConsumerArgs, SubscriptionArgs,
+    CommitArgs, ConsumerFiles, FlowArgs, PollArgs, StoredConsumerArgs, SubscriptionArgs,
+    TimelineArgs,
 };
 use crate::model::settings::{
     ConsumerSettings, DEFAULT_WAIT_TIMEOUT, OutputSettings, Pause, ReceiverSettings,

@@ -6,9 +6,8 @@ use clap::Args as ClapArgs;
 
 use crate::cli::flags::role::RoleArgs;
 use crate::cli::storage::StorageArgs;
-use crate::compat::flags::CheckpointArgs;
 use crate::exit::{Exit, Failure};
-use crate::model::config::{MAX_PRELOADED_VERSIONS, WriteArgs};
+use crate::model::config::{CheckpointArgs, MAX_PRELOADED_VERSIONS, WriteArgs};
 use crate::model::units::count;
 use crate::roles::process::until_stopped;
 use crate::system::signals;

@@ -12,11 +12,10 @@ use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::TextFiles;
 use crate::cli::storage::StorageArgs;
-use crate::compat::flags::{ArrivalArgs, KeyArgs, RetentionArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{
-    CommitArgs, CompressibilityArgs, GroupCommitArgs, MessageArgs, PayloadFileArgs, PollPolicy,
-    WriteArgs,
+    ArrivalArgs, CommitArgs, CompressibilityArgs, GroupCommitArgs, KeyArgs, MessageArgs,
+    PayloadFileArgs, PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
 };
 use crate::model::settings::{
     DEFAULT_GRACE, ProducerSettings, TableSettings, refuse_empty_schedule,

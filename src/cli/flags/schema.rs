@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use crate::cli::given_file::{self, TextFiles};
-use crate::compat::flags::KeyArgs;
 use crate::exit::Failure;
+use crate::model::config::KeyArgs;
 use crate::model::workload::{KeyColumn, RowTable};
 
 #[derive(Clone, Debug, clap::Args)]

@@ -5,6 +5,7 @@ mod conflict;
 mod consumer;
 mod message;
 mod poll;
+mod run;
 mod subscription;
 
 use std::fmt;
@@ -26,7 +27,8 @@ pub(crate) use message::{
     COMPRESSION_WINDOW_BYTES, CompressibilityArgs, RecordStats, compresses_too_well,
 };
 pub use message::{MessageArgs, PayloadFileArgs};
-pub use poll::PollPolicy;
+pub use poll::{PollArgs, PollPolicy};
+pub use run::{ArrivalArgs, CheckpointArgs, KeyArgs, ProcessArgs, RetentionArgs, TimelineArgs};
 pub(crate) use subscription::{
     KAFKA_ACK_INTERVAL, KAFKA_LEASE, Subscribed, repeatable_subscription,
 };

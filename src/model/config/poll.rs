@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::CommitInterval;
+use super::{CommitInterval, FlagConflict};
+use crate::model::client::Client;
+use crate::model::units::parse_ms;
 use s3mq_queue::Poll;
 
 /// When a consumer asks for the next version.
@@ -50,5 +52,50 @@ impl PollPolicy {
             CommitInterval::Ms(ms) => Duration::from_millis(ms),
         };
         Poll::Adaptive { expected }
+    }
+}
+
+/// How a consumer polls.
+#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
+pub struct PollArgs {
+    /// How consumers find new versions
+    #[arg(long, value_enum, default_value = "auto")]
+    pub poll: PollPolicy,
+
+    /// Polling interval of --poll fixed [default: a tenth of --commit-interval, at least 1]
+    #[arg(long, value_name = "MS", value_parser = parse_ms)]
+    #[serde(skip)]
+    pub poll_interval_ms: Option<u64>,
+}
+
+impl PollArgs {
+    /// Replaces `auto` by the only policy of a client that has neither notifications nor aimed
+    /// polls.
+    pub(crate) fn for_client(mut self, client: Client) -> Self {
+        if self.poll == PollPolicy::Auto && client == Client::Deltalake {
+            self.poll = PollPolicy::Fixed;
+        }
+        self
+    }
+
+    /// Whether consumers use the store's notifications, if it has any.
+    pub(crate) fn uses_notifications(&self) -> bool {
+        self.poll == PollPolicy::Auto
+    }
+
+    /// How consumers poll while they get no notifications.
+    pub(crate) fn policy(&self) -> PollPolicy {
+        match self.poll {
+            PollPolicy::Auto | PollPolicy::Adaptive => PollPolicy::Adaptive,
+            PollPolicy::Fixed => PollPolicy::Fixed,
+        }
+    }
+
+    /// How to poll a table whose producers have this commit interval.
+    pub(crate) fn resolve(&self, commit_interval: CommitInterval) -> Result<Poll, FlagConflict> {
+        if self.poll_interval_ms.is_some() && self.poll != PollPolicy::Fixed {
+            return Err(FlagConflict::PollIntervalWithoutFixed);
+        }
+        Ok(self.poll.polling(commit_interval, self.poll_interval_ms))
     }
 }

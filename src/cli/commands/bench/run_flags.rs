@@ -7,10 +7,10 @@ use clap::Args;
 use super::CommitIntervals;
 use crate::cli::flags::checkpoints::CheckpointFlags;
 use crate::cli::flags::client::ClientFlags;
-use crate::compat::flags::{ArrivalArgs, KeyArgs, ProcessArgs, RetentionArgs, TimelineArgs};
 use crate::model::config::{
-    FlagConflict, GroupCommitArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED, StoredConsumerArgs,
-    SubscriptionArgs, repeatable_subscription,
+    ArrivalArgs, FlagConflict, GroupCommitArgs, KeyArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED,
+    ProcessArgs, RetentionArgs, StoredConsumerArgs, SubscriptionArgs, TimelineArgs,
+    repeatable_subscription,
 };
 use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};

@@ -20,12 +20,13 @@ use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::{self, TextFiles};
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{BackendArg, StorageArgs};
-use crate::compat::flags::PollArgs;
 use crate::cost::add_sampled_compression;
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
 use crate::model::client::Client;
-use crate::model::config::{CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs};
+use crate::model::config::{
+    CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs,
+};
 use crate::model::cost::StorePrices;
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
