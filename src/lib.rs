@@ -16,11 +16,13 @@ mod input;
 mod launch;
 pub mod measure;
 mod messages;
+mod metrics;
 mod model;
 mod output;
 mod profile;
 mod roles;
 mod system;
+mod terminal;
 mod transport;
 
 #[doc(hidden)]

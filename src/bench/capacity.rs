@@ -14,7 +14,7 @@ use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Rate, Seconds};
 use crate::output::PartialFile;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 
 /// A confirmation run lasts this many times as long as a trial run.
 const CONFIRMATION_FACTOR: f64 = 3.0;

@@ -10,8 +10,8 @@ use super::{BenchError, Session};
 use crate::analysis::{Answer, Experiment, ResultSet};
 use crate::exit::{Exit, Failure};
 use crate::model::record::Ending;
-use crate::output::console::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
 use crate::output::{PartialFile, page, short_answer};
+use crate::terminal::console::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
 
 impl Session {
     /// Records the ending, writes the report, and prints the answer. Returns the failure of the

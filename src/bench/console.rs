@@ -12,10 +12,10 @@ use crate::cost::plan::run_seconds;
 use crate::model::amounts::counted;
 use crate::model::result::{FaultCount, RunInfo, StepReport};
 use crate::model::units::grouped;
-use crate::output::console::{
+use crate::output::with_colour;
+use crate::terminal::console::{
     Progress, Styled, can_redraw_stderr, eprint_styled, eprint_wrapped, print_faults, print_wrapped,
 };
-use crate::output::with_colour;
 
 /// Shows the progress of a bench.
 pub(crate) struct Console {

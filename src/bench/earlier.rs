@@ -13,8 +13,8 @@ use crate::analysis::{Attempt, Experiment, RateResult, rates_in, read_record};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
-use crate::output::console::{eprint_warning, print_wrapped};
 use crate::output::{self, page};
+use crate::terminal::console::{eprint_warning, print_wrapped};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
 const PICTURES: [&str; 2] = [page::PICTURE_FILE, page::PARTIAL_PICTURE_FILE];

@@ -7,7 +7,7 @@ use crate::analysis::{Experiment, Figures, Finder, RateResult};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Ending, InvocationKey, Record, RunState, SweepRecord};
 use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
-use crate::output::console::{eprint_warning, print_wrapped};
+use crate::terminal::console::{eprint_warning, print_wrapped};
 
 /// Continues the latest bench, and removes the kept rates from `sweeps`. All results of that bench
 /// are kept, even of rates that aren't asked for now.

@@ -10,7 +10,7 @@ use crate::model::groups::loss_cause;
 use crate::model::result::{FaultCount, StepReport};
 use crate::model::units::Rate;
 use crate::output;
-use crate::output::console::{print_json, print_verbatim};
+use crate::terminal::console::{print_json, print_verbatim};
 use crate::transport::Transport;
 
 /// One rate of a sweep, and all that it takes to measure it.

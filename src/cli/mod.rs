@@ -24,8 +24,8 @@ use clap::Parser;
 use futures::future::BoxFuture;
 
 pub use crate::exit::interrupted;
-pub use crate::output::console::print_verbatim as say;
 pub use crate::system::signals;
+pub use crate::terminal::console::print_verbatim as say;
 #[cfg(test)]
 pub(crate) use commands::bench::RunFlags;
 pub use failure::Failure;
@@ -38,9 +38,9 @@ use self::parsing::given_options::GivenOptions;
 use self::parsing::{definition, file_marks, help, parse_command, secrets};
 use crate::exit::Exit;
 use crate::launch::local::ROLE_VARIABLE;
-use crate::output::console;
 use crate::system::first_process;
 use crate::system::machine::reuse_memory;
+use crate::terminal::console;
 
 /// s3mq's version and the commit it was built from. A build that isn't fully optimized says so, and
 /// a debug build names no commit.

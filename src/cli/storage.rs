@@ -13,8 +13,8 @@ use super::failure::Failure;
 use super::given_file::{self, cannot_use};
 use crate::messages::run_with_grace;
 use crate::model::config::{DeadlineArgs, value_name};
-use crate::output::advice::quoted;
-use crate::output::console::eprint_warning;
+use crate::terminal::advice::quoted;
+use crate::terminal::console::eprint_warning;
 use crate::transport::delta::{connect_offering_creation, connect_store};
 use s3mq_queue::command::{SharedPreflight, check_before_cleanup, check_store, ensure_bucket};
 use s3mq_queue::storage::{

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 
 use super::WorkerEvent;
 use crate::model::events::Event;
-use crate::output::console::eprint_wrapped;
+use crate::terminal::console::eprint_wrapped;
 
 /// How long a child may take to end after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(2);

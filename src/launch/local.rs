@@ -12,8 +12,8 @@ use super::{Launcher, Worker, WorkerEvent};
 use crate::exit::Failure;
 use crate::model::hosts::{HostFacts, RateHosts, StoreAccess};
 use crate::model::role::{Instruction, Role};
-use crate::output::console::print_verbatim;
 use crate::system::machine::LoadMeter;
+use crate::terminal::console::print_verbatim;
 use s3mq_clock::Anchor;
 
 /// The environment variable in which a child gets its [`Role`], as JSON.

@@ -2,8 +2,8 @@
 
 use clap::builder::styling::AnsiColor;
 
-use super::console::Styled;
 use crate::analysis::Tone;
+use crate::terminal::console::Styled;
 
 /// Gives a text the colour of its tone. The colours are among the terminal's own, so that they suit
 /// a light and a dark background.

@@ -10,13 +10,13 @@ use indicatif::HumanDuration;
 use super::answer::text_width;
 use super::cost_table::billed_at;
 use super::table::{Row, text_table};
-use super::wrap::wrapped;
 use crate::cost::Stored;
 use crate::cost::plan::{Plan, RatePlan, Replay};
 use crate::model::amounts::significant;
 use crate::model::config::MAX_LOCAL_PROCESSES;
 use crate::model::units::{Seconds, grouped};
 use crate::model::variant::COMMIT_INTERVAL;
+use crate::terminal::wrap::wrapped;
 
 const MINIMUM_COST: &str =
     "The minimum cost is what the data files and one commit per interval would cost alone.";

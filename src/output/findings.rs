@@ -1,7 +1,6 @@
 //! The details of results as text, and the rows that the terminal, Markdown and HTML share.
 
 use super::cells::UNKNOWN;
-use super::console::{Styled, wrap_if_terminal};
 use super::cost_table::{cost_table, footprint_table};
 use super::log_age_table::log_age_table;
 use super::process_table::process_table;
@@ -13,6 +12,7 @@ use crate::model::client::Client;
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::variant::{COMMIT_INTERVAL, varied_names};
+use crate::terminal::console::{Styled, wrap_if_terminal};
 
 /// All tables and notes of each sweep.
 pub(crate) fn details(results: &ResultSet) -> String {

@@ -1,11 +1,9 @@
 //! Exporters: the results of a run as files and tables. A file without `.partial` is always whole
 //! ([`PartialFile`]).
 
-pub(crate) mod advice;
 mod answer;
 mod cells;
 mod colour;
-pub(crate) mod console;
 mod cost_table;
 mod dry_run;
 pub(crate) mod findings;
@@ -13,7 +11,6 @@ mod hlog;
 mod intervals_csv;
 mod log_age_table;
 pub(crate) mod markdown;
-pub(crate) mod metrics;
 pub(crate) mod page;
 mod partial;
 mod process_table;
@@ -26,7 +23,6 @@ mod summary_csv;
 mod table;
 #[cfg(test)]
 mod tests;
-mod wrap;
 
 pub(crate) use answer::{plan_answer, short_answer};
 pub(crate) use colour::with_colour;

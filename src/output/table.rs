@@ -1,9 +1,9 @@
 //! Lays out tables as text that fits the width of a terminal.
 
 use super::colour::with_colour;
-use super::console::Styled;
-use super::wrap::terminal_width;
 use crate::analysis::Tone;
+use crate::terminal::console::Styled;
+use crate::terminal::wrap::terminal_width;
 
 /// The space between two columns.
 const GAP: &str = "  ";

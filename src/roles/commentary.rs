@@ -8,7 +8,7 @@ use crate::analysis::latency;
 use crate::measure::LatencySummary;
 use crate::model::events::{ConsumerSummary, Ended, Event, ProducerSummary, ReceivedInterval};
 use crate::model::units::grouped;
-use crate::output::console::{eprint_warning, eprint_wrapped};
+use crate::terminal::console::{eprint_warning, eprint_wrapped};
 
 /// A message may predate the consumer's start by this much without causing a warning. The tolerance
 /// is for roles that are launched together, but don't start at the same instant.

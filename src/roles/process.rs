@@ -16,11 +16,11 @@ use super::{consumer, producer};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::model::events::Event;
 use crate::model::settings::{ConsumerSettings, ProducerSettings};
-use crate::output::console::{
-    Progress, eprint_warning, eprint_wrapped, hide_events, is_terminal, print_event,
-};
 use crate::system::machine::watch_pauses;
 use crate::system::signals;
+use crate::terminal::console::{
+    Progress, eprint_warning, eprint_wrapped, hide_events, is_terminal, print_event,
+};
 use crate::transport::Topic;
 use s3mq_clock::Anchor;
 

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::stop_signals::StopSignals;
 use crate::exit::{Exit, Failure};
-use crate::output::console::eprint_error;
+use crate::terminal::console::eprint_error;
 
 /// How long a role may take to shut down cleanly after its parent process has ended.
 const ORPHAN_GRACE: Duration = Duration::from_secs(3);

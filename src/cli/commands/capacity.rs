@@ -11,7 +11,7 @@ use crate::model::record::CommandKind;
 use crate::model::result::TransportKind;
 use crate::model::units::{Rate, Seconds};
 use crate::model::variant::Variant;
-use crate::output::console::{print_json, print_verbatim};
+use crate::terminal::console::{print_json, print_verbatim};
 
 /// Find the highest rate that is sustained and meets an objective
 ///

@@ -6,8 +6,8 @@ use crate::analysis::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 use crate::cli::flags::stored_results;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
-use crate::output::console::{Styled, eprint_warning, eprint_wrapped, print_styled};
 use crate::output::{findings, markdown};
+use crate::terminal::console::{Styled, eprint_warning, eprint_wrapped, print_styled};
 
 /// Compare two sets of runs: which figures are better, worse, or indistinguishable
 ///

@@ -5,7 +5,7 @@ use clap_complete::{Shell, generate};
 
 use crate::cli::Cli;
 use crate::exit::Exit;
-use crate::output::console::print_verbatim;
+use crate::terminal::console::print_verbatim;
 
 /// Print the completion script of a shell
 ///

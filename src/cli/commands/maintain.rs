@@ -13,12 +13,12 @@ use crate::exit::{Exit, Failure};
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
-use crate::output::console::{
-    eprint_warning, eprint_wrapped, is_terminal, print_json, print_wrapped,
-};
 use crate::output::queue_text::preview_lines;
 use crate::roles::process::report_failure;
 use crate::system::signals;
+use crate::terminal::console::{
+    eprint_warning, eprint_wrapped, is_terminal, print_json, print_wrapped,
+};
 use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
 use s3mq_queue::storage::LakePath;

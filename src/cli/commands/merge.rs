@@ -9,8 +9,8 @@ use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::measure::{CONFIDENCE, Latencies};
 use crate::model::units::grouped;
-use crate::output::console::{eprint_warning, print_verbatim};
 use crate::output::{HlogSum, text_table};
+use crate::terminal::console::{eprint_warning, print_verbatim};
 
 /// Add up the interval logs (.hlog) of several runs or hosts into one summary
 ///

@@ -11,9 +11,9 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::variable;
 use crate::exit::{Exit, Failure};
 use crate::model::kafka::{KafkaArgs, Property};
-use crate::output::console::{eprint_warning, print_verbatim};
 use crate::profile::Profile;
 use crate::system::signals;
+use crate::terminal::console::{eprint_warning, print_verbatim};
 use crate::transport::kafka::Cluster;
 
 /// Describe an existing Kafka topic as a file for --config

@@ -9,7 +9,7 @@ use s3mq_system::Stream;
 
 use crate::exit::{Exit, Failure};
 use crate::input::{self, MAX_MESSAGE_BYTES, PayloadFormat, Splitter};
-use crate::output::console::{eprint_warning, print_verbatim};
+use crate::terminal::console::{eprint_warning, print_verbatim};
 
 /// Propose a schema that all rows of a sample fit
 ///

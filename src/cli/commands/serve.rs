@@ -10,9 +10,9 @@ use crate::cli::flags::store_model::ModelArgs;
 use crate::cli::storage::variable;
 use crate::exit::{Exit, Failure};
 use crate::model::units::{mebibytes, parse_address};
-use crate::output::advice::quoted;
-use crate::output::console::{print_faults, print_verbatim};
 use crate::system::signals;
+use crate::terminal::advice::quoted;
+use crate::terminal::console::{print_faults, print_verbatim};
 use crate::transport::delta::fault_counts;
 use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
 

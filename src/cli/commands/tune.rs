@@ -13,8 +13,8 @@ use crate::model::record::CommandKind;
 use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
 use crate::model::variant::Variant;
-use crate::output::advice;
-use crate::output::console::print_verbatim;
+use crate::terminal::advice;
+use crate::terminal::console::print_verbatim;
 
 /// Find the cheapest commit interval that meets an objective at one rate
 ///

@@ -8,7 +8,7 @@ use crate::cli::parsing::given_options::{GivenOptions, flag};
 use crate::cli::storage::StorageArgs;
 use crate::exit::Failure;
 use crate::launch::fleet;
-use crate::output::advice::quoted;
+use crate::terminal::advice::quoted;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Config, LakePath, Prefix};
 

@@ -24,7 +24,7 @@ use crate::cli::given_file;
 use crate::exit::Failure;
 use crate::input;
 use crate::model::kafka::Property;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_queue::command::user_text::trim_file_marks;
 use s3mq_server::read_toml;
 

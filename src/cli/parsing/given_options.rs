@@ -10,7 +10,7 @@ use super::options::{has_properties, is_given, is_on_command_line, is_switch, op
 use super::secrets::redact_value;
 use super::vary::Combination;
 use crate::model::kafka::Property;
-use crate::output::advice::quoted;
+use crate::terminal::advice::quoted;
 
 /// What messages call the file of `--config`.
 pub(super) const FILE_SOURCE: &str = "the --config file";

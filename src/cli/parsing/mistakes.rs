@@ -16,7 +16,7 @@ use crate::cli::declarations::{ValueKind, declared};
 use crate::cli::storage;
 use crate::model::units::{parse_count, parse_number};
 use crate::model::variant::distinct;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_queue::command::user_text::path_warning;
 
 /// Finds the name among `names` that `typed` probably misspells. clap's own suggestions are too

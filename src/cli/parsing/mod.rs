@@ -22,7 +22,7 @@ use self::given_options::GivenOptions;
 use self::vary::{Combination, Variation};
 use super::{Cli, Job};
 use crate::exit::{Exit, Failure};
-use crate::output::{advice, console};
+use crate::terminal::{advice, console};
 
 /// Parses a command from the words that were `typed`, the environment and the `--config` file.
 pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {

@@ -20,8 +20,8 @@ use super::run::{FLEET, ListedObject, MANIFEST, Run};
 use super::{GRACE, HEARTBEAT, POLL, pause};
 use crate::exit::Failure;
 use crate::model::fleet::Side;
-use crate::output::advice::on_same_store;
-use crate::output::console::eprint_warning;
+use crate::terminal::advice::on_same_store;
+use crate::terminal::console::eprint_warning;
 
 /// While a run waits, the roll is called again after this many polls.
 const POLLS_PER_CALL: u32 = 10;

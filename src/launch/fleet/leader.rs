@@ -26,9 +26,9 @@ use crate::model::record::Record;
 use crate::model::result::{RunInfo, TransportKind};
 use crate::model::role::{Kind, Role};
 use crate::model::variant::distinct;
-use crate::output::advice::{on_same_store, quoted};
-use crate::output::console::print_verbatim;
 use crate::output::partial_name;
+use crate::terminal::advice::{on_same_store, quoted};
+use crate::terminal::console::print_verbatim;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Requests, Store};
 

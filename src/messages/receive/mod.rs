@@ -20,9 +20,9 @@ use self::output::has_reader_left;
 use self::print::{Format, Printer};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::exit::{Exit, Failure};
+use crate::metrics::MetricsArgs;
 use crate::model::units::{Seconds, count, parse_ms};
-use crate::output::console::eprint_warning;
-use crate::output::metrics::MetricsArgs;
+use crate::terminal::console::eprint_warning;
 use crate::transport::delta::resolve_start;
 use s3mq_queue::command::Problem;
 use s3mq_queue::{

@@ -8,7 +8,7 @@ use chrono::{DateTime, Datelike, SecondsFormat};
 use serde::Serialize;
 
 use super::output::Output;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_queue::rows::write_json;
 use s3mq_queue::{DeadLetter, MessageBatch, Position};
 

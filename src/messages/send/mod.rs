@@ -15,10 +15,10 @@ use self::sender::{SendError, Sender};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::exit::{Failure, interrupted};
 use crate::input::PayloadFormat;
+use crate::metrics::MetricsArgs;
 use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
 use crate::model::workload::UNSTAMPED_PRODUCER;
-use crate::output::metrics::MetricsArgs;
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{DataCompression, ErrorKind, ProducerBuilder, Queue, Schema};
 

@@ -13,7 +13,7 @@ use super::stdin::{Chunks, read_chunks};
 use super::{SendOptions, SendSummary};
 use crate::exit::{Failure, interrupted};
 use crate::input::{MAX_MESSAGE_BYTES, Splitter};
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
 

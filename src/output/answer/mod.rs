@@ -6,10 +6,10 @@ mod tests;
 use std::path::Path;
 
 use super::colour::with_colour;
-use super::console::Styled;
 use super::table::{Layout, TextColumn};
-use super::wrap::{terminal_width, wrapped};
 use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, ResultSet, Table, Tone};
+use crate::terminal::console::Styled;
+use crate::terminal::wrap::{terminal_width, wrapped};
 
 /// The limits of a short answer, without the rows of its table and the line on CSV files.
 const MAX_LINES: usize = 12;

@@ -6,7 +6,7 @@ use crate::exit::{Exit, Failure};
 use crate::model::events::{ConsumerSummary, Ended, OpenStream};
 use crate::model::settings::ConsumerSettings;
 use crate::model::units::grouped;
-use crate::output::console::{eprint_warning, eprint_wrapped};
+use crate::terminal::console::{eprint_warning, eprint_wrapped};
 
 /// Prints the warnings about a consumer's run, and decides whether the run has failed.
 pub(crate) fn outcome(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use crate::model::hosts::RoundTrips;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_queue::command::measure_round_trips;
 use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
 

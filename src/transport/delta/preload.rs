@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::exit::{Exit, Failure, interrupted};
 use crate::model::events::{Event, progress_ticks};
 use crate::model::role::Role;
-use crate::output::console::Progress;
+use crate::terminal::console::Progress;
 use s3mq_clock::{Anchor, monotonic_ns};
 use s3mq_queue::OptionalColumn;
 use s3mq_queue::{PreloadOptions, Queue, Writers};

@@ -4,7 +4,7 @@
 use std::io;
 
 use crate::exit::{Exit, Failure};
-use crate::output::advice::{is_given, may_advise, on_same_store};
+use crate::terminal::advice::{is_given, may_advise, on_same_store};
 use s3mq_queue::Error;
 use s3mq_queue::command::Problem;
 

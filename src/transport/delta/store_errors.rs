@@ -2,7 +2,7 @@
 //! to use.
 
 use crate::exit::Failure;
-use crate::output::advice::may_advise;
+use crate::terminal::advice::may_advise;
 use s3mq_queue::storage::{Config, ConfigError, Store};
 use s3mq_queue::{Error, Remedy, command};
 

@@ -17,7 +17,7 @@ use crate::model::client::Client;
 use crate::model::config::Subscribed;
 use crate::model::events::Event;
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use crate::transport::{ReceiverOf, Report, Topic};
 use s3mq_clock::Anchor;
 use s3mq_queue::command::{self, MakeCheckpoint};

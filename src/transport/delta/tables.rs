@@ -12,7 +12,7 @@ use crate::model::result::FaultCount;
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::model::workload::own_stamp_us;
-use crate::output::advice::{on_same_store, quoted};
+use crate::terminal::advice::{on_same_store, quoted};
 use crate::transport::Transport;
 use s3mq_queue::storage::{Prefix, Store};
 use s3mq_queue::{Error, ErrorKind, Foreign, Lease, Queue};

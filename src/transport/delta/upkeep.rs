@@ -11,7 +11,7 @@ use crate::launch::WorkerEvent;
 use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
-use crate::output::console::{eprint_warning, print_event};
+use crate::terminal::console::{eprint_warning, print_event};
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{CheckpointOptions, RetentionOptions};
 

@@ -13,8 +13,8 @@ use super::topics::TrialStream;
 use super::{Cluster, Topics};
 use crate::exit::{Failure, interrupted};
 use crate::model::settings::ReceiverSettings;
-use crate::output::console::print_verbatim;
 use crate::system::signals;
+use crate::terminal::console::print_verbatim;
 
 /// How long `clean` watches a topic. If the topic grows in this time, a bench is still using it.
 const IDLE_TIME: Duration = Duration::from_secs(2);

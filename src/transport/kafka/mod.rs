@@ -38,7 +38,7 @@ use crate::model::events::Event;
 use crate::model::kafka::{KafkaArgs, KafkaInfo, Property, looks_like_property_name};
 use crate::model::result::{PayloadFile, RunInfo};
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_clock::Anchor;
 
 use admin::Admin;

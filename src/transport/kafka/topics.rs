@@ -25,8 +25,8 @@ use crate::model::result::RunInfo;
 use crate::model::run::RunSettings;
 use crate::model::settings::ReceiverSettings;
 use crate::model::units::Rate;
-use crate::output::advice::repeating;
-use crate::output::console::{eprint_warning, print_verbatim};
+use crate::terminal::advice::repeating;
+use crate::terminal::console::{eprint_warning, print_verbatim};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
 

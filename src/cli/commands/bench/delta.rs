@@ -15,7 +15,7 @@ use crate::model::config::value_name;
 use crate::model::hosts::StoreAccess;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
-use crate::output::console::{print_faults, print_wrapped};
+use crate::terminal::console::{print_faults, print_wrapped};
 use crate::transport::delta::{Tables, fault_counts};
 use s3mq_queue::storage::{self, Backend, Credentials, Prefix, Store, UploadSettings};
 use s3mq_server::Server;

@@ -26,7 +26,7 @@ use crate::exit::{Exit, Failure};
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::count;
 use crate::model::variant::distinct;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use baseline::{Baseline, BaselineArgs};
 use rates::RateArgs;
 

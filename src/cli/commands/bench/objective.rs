@@ -8,7 +8,7 @@ use crate::bench::duration::check;
 use crate::exit::Failure;
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 
 #[derive(Debug, Args)]
 pub(crate) struct ObjectiveArgs {

@@ -14,9 +14,9 @@ use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::exit::{Exit, Failure};
 use crate::model::kafka::Property;
 use crate::model::store::StoreKind;
-use crate::output::console::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use crate::output::page::PlanChart;
 use crate::output::{DryRun, PartialFile, plan_answer};
+use crate::terminal::console::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use s3mq_queue::DataCompression;
 
 #[derive(Debug, clap::Args)]

@@ -20,7 +20,7 @@ use crate::model::result::TransportKind;
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
 use crate::model::workload::Records;
-use crate::output::console::eprint_warning;
+use crate::terminal::console::eprint_warning;
 use s3mq_queue::storage::UploadSettings;
 
 pub(crate) struct Setup {

@@ -7,7 +7,7 @@ use terminal_size::{Width, terminal_size_of};
 
 /// The width of the terminal behind `stream` or, if that is unknown, `COLUMNS`. Unlimited if
 /// neither is set.
-pub(super) fn terminal_width(stream: impl AsFd) -> usize {
+pub(crate) fn terminal_width(stream: impl AsFd) -> usize {
     if let Some((Width(columns), _)) = terminal_size_of(stream) {
         return usize::from(columns);
     }
@@ -20,7 +20,7 @@ pub(super) fn terminal_width(stream: impl AsFd) -> usize {
 
 /// Breaks each line of `text` that is wider than `columns`, and indents its continuations. A path
 /// or a `command` stays whole however long it is, so that it can be copied.
-pub(super) fn wrapped(text: &str, columns: usize) -> String {
+pub(crate) fn wrapped(text: &str, columns: usize) -> String {
     let lines: Vec<_> = text
         .split('\n')
         .flat_map(|line| wrap_line(line, columns))

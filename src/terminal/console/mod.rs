@@ -23,7 +23,7 @@ pub(crate) use self::styled::{Styled, has_colours};
 use crate::model::events::Event;
 use crate::model::result::FaultCount;
 use crate::model::units::grouped;
-use crate::output::wrap::{terminal_width, wrapped};
+use crate::terminal::wrap::{terminal_width, wrapped};
 
 /// The first failure to write standard output.
 static STDOUT_FAILURE: OnceLock<ErrorKind> = OnceLock::new();
@@ -78,7 +78,7 @@ pub(crate) fn print_wrapped(text: &str) {
 }
 
 /// Wraps `text` for a terminal. In a file or a pipe, a message stays one line, for `grep`.
-pub(super) fn wrap_if_terminal(text: &str, stream: impl IsTerminal + AsFd) -> String {
+pub(crate) fn wrap_if_terminal(text: &str, stream: impl IsTerminal + AsFd) -> String {
     if is_terminal(&stream) {
         wrapped(text, terminal_width(stream))
     } else {

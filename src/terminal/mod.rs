@@ -1,0 +1,5 @@
+//! What any part of s3mq may tell its user: lines, warnings, progress, and commands to run next.
+
+pub(crate) mod advice;
+pub(crate) mod console;
+pub(crate) mod wrap;
