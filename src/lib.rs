@@ -19,6 +19,7 @@ mod messages;
 mod metrics;
 mod model;
 mod output;
+mod process;
 mod profile;
 mod roles;
 mod system;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::deadlines::IdleTimeout;
 use super::problem::Problem;
-use crate::launch::{Worker, WorkerEvent};
+use crate::launch::Worker;
 use crate::measure::{Commit, Lateness};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction, Transfers};
 use crate::model::cost::bill::{Loads, RoleLoads};
@@ -20,6 +20,7 @@ use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
+use crate::process::child::ChildEvent;
 use crate::roles::Timeout;
 
 /// The final report of a process.
@@ -39,7 +40,7 @@ pub(super) struct FinalReports {
 pub(super) struct ProcessEvent {
     /// The position of the process in [`Roles::processes`].
     pub(super) index: usize,
-    pub(super) received: std::io::Result<WorkerEvent>,
+    pub(super) received: std::io::Result<ChildEvent>,
 }
 
 /// A producer or consumer process, and the state that it has reported so far.

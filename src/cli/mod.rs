@@ -24,7 +24,7 @@ use clap::Parser;
 use futures::future::BoxFuture;
 
 pub use crate::exit::interrupted;
-pub use crate::system::signals;
+pub use crate::process::signals;
 pub use crate::terminal::console::print_verbatim as say;
 #[cfg(test)]
 pub(crate) use commands::bench::RunFlags;
@@ -38,7 +38,7 @@ use self::parsing::given_options::GivenOptions;
 use self::parsing::{definition, file_marks, help, parse_command, secrets};
 use crate::exit::Exit;
 use crate::launch::local::ROLE_VARIABLE;
-use crate::system::first_process;
+use crate::process::first_process;
 use crate::system::machine::reuse_memory;
 use crate::terminal::console;
 

@@ -9,11 +9,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Launcher, Worker, WorkerEvent};
+use super::{Launcher, Worker};
 use crate::exit::Failure;
 use crate::model::events::Event;
 use crate::model::json;
 use crate::model::role::{Instruction, Kind, Role};
+use crate::process::child::ChildEvent;
 use crate::roles::bench_link::{self, BenchLink, InstructionSender};
 use crate::roles::{consumer, producer};
 use crate::transport::Topic;
@@ -134,10 +135,10 @@ struct Task {
 
 #[async_trait]
 impl Worker for Task {
-    async fn next(&mut self) -> io::Result<WorkerEvent> {
+    async fn next(&mut self) -> io::Result<ChildEvent> {
         match self.reported.recv().await {
-            Some(event) => Ok(WorkerEvent::Event(event)),
-            None => Ok(WorkerEvent::Ended(ExitStatus::from_raw(0))),
+            Some(event) => Ok(ChildEvent::Event(event)),
+            None => Ok(ChildEvent::Ended(ExitStatus::from_raw(0))),
         }
     }
 

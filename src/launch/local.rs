@@ -7,11 +7,11 @@ use std::process::Stdio;
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 
-use super::child::Child;
-use super::{Launcher, Worker, WorkerEvent};
+use super::{Launcher, Worker};
 use crate::exit::Failure;
 use crate::model::hosts::{HostFacts, RateHosts, StoreAccess};
 use crate::model::role::{Instruction, Role};
+use crate::process::child::{Child, ChildEvent};
 use crate::system::machine::LoadMeter;
 use crate::terminal::console::print_verbatim;
 use s3mq_clock::Anchor;
@@ -110,7 +110,7 @@ fn print_command(role_json: &str, arguments: &[String]) -> io::Result<()> {
 
 #[async_trait]
 impl Worker for Child {
-    async fn next(&mut self) -> io::Result<WorkerEvent> {
+    async fn next(&mut self) -> io::Result<ChildEvent> {
         Child::next(self).await
     }
 

@@ -1,7 +1,6 @@
 //! Starts roles, on this host or on others. A sweep starts each role through a [`Launcher`], and
 //! controls it through the [`Worker`] trait.
 
-pub(crate) mod child;
 #[cfg(test)]
 pub(crate) mod fake;
 pub(crate) mod fleet;
@@ -9,17 +8,16 @@ pub(crate) mod local;
 
 use std::io;
 use std::path::Path;
-use std::process::ExitStatus;
 use std::time::Duration;
 
 use async_trait::async_trait;
 
 use crate::exit::Failure;
-use crate::model::events::Event;
 use crate::model::hosts::{RateHosts, StoreAccess, WorkerSettings};
 use crate::model::record::Record;
 use crate::model::result::TransportKind;
 use crate::model::role::{Instruction, Role};
+use crate::process::child::ChildEvent;
 use s3mq_clock::Anchor;
 
 /// Starts roles. The default methods suit roles on this host.
@@ -69,7 +67,7 @@ pub(crate) trait Launcher: Send + Sync {
 #[async_trait]
 pub(crate) trait Worker: Send {
     /// Returns the role's next event, or its exit status after the last event. Cancel safe.
-    async fn next(&mut self) -> io::Result<WorkerEvent>;
+    async fn next(&mut self) -> io::Result<ChildEvent>;
 
     /// Sends an instruction to the role. A role that has ended causes no error here, since
     /// [`next`](Self::next) reports its end.
@@ -80,11 +78,4 @@ pub(crate) trait Worker: Send {
 
     /// Ends the role within a few seconds.
     async fn end(self: Box<Self>);
-}
-
-/// An event of a role, or its end.
-pub(crate) enum WorkerEvent {
-    Event(Event),
-    /// The role has ended. No more events follow.
-    Ended(ExitStatus),
 }

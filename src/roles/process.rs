@@ -16,8 +16,8 @@ use super::{consumer, producer};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::model::events::Event;
 use crate::model::settings::{ConsumerSettings, ProducerSettings};
+use crate::process::signals;
 use crate::system::machine::watch_pauses;
-use crate::system::signals;
 use crate::terminal::console::{
     Progress, eprint_warning, eprint_wrapped, hide_events, is_terminal, print_event,
 };

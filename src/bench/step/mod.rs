@@ -21,7 +21,7 @@ use super::roles::{ProcessEvent, RoleProcess, Roles};
 use super::{BenchError, Config, Console, Files, unless_stopped};
 use crate::analysis::RunContext;
 use crate::analysis::results::timeline::WholeTimeline;
-use crate::launch::{Launcher, Worker, WorkerEvent};
+use crate::launch::{Launcher, Worker};
 use crate::measure::Trend;
 use crate::model::config::ConsumerFiles;
 use crate::model::events::Event;
@@ -29,6 +29,7 @@ use crate::model::result::StepReport;
 use crate::model::role::{Instruction, Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
 use crate::model::workload::{Arrivals, Share};
+use crate::process::child::ChildEvent;
 use crate::roles::Timeout;
 use s3mq_clock::Anchor;
 use state::StepState;
@@ -283,7 +284,7 @@ impl Step<'_> {
         let process = &mut state.roles.processes[index];
         process.idle.reset();
 
-        if matches!(event.received, Ok(WorkerEvent::Event(Event::Ready))) {
+        if matches!(event.received, Ok(ChildEvent::Event(Event::Ready))) {
             process.is_ready = true;
             process.idle = IdleTimeout::new(idle_timeout(self.config));
             if state.roles.are_ready() {

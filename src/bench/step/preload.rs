@@ -4,9 +4,10 @@ use super::{Step, idle_timeout};
 use crate::bench::BenchError;
 use crate::bench::deadlines::{IdleTimeout, Ticks};
 use crate::bench::problem::Problem;
-use crate::launch::{Worker, WorkerEvent};
+use crate::launch::Worker;
 use crate::model::events::Event;
 use crate::model::role::Kind;
+use crate::process::child::ChildEvent;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
@@ -56,8 +57,8 @@ impl Step<'_> {
             idle.reset();
 
             let event = match received {
-                Ok(WorkerEvent::Event(event)) => event,
-                Ok(WorkerEvent::Ended(status)) => break Problem::from_early_exit(status),
+                Ok(ChildEvent::Event(event)) => event,
+                Ok(ChildEvent::Ended(status)) => break Problem::from_early_exit(status),
                 Err(error) => break Problem::Failed(error.to_string()),
             };
             match event {

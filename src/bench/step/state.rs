@@ -5,13 +5,13 @@ use std::time::Duration;
 use crate::analysis::results::timeline::Timeline;
 use crate::bench::problem::Problem;
 use crate::bench::roles::{FinalReport, ProcessEvent, Roles};
-use crate::launch::WorkerEvent;
 use crate::measure::{Lateness, Sections, Trend};
 use crate::model::events::{Event, MaintenanceRound, Mark};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::LatencyShift;
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
+use crate::process::child::ChildEvent;
 use s3mq_clock::Anchor;
 
 /// The processes of a step and what they have reported so far.
@@ -109,8 +109,8 @@ impl StepState {
     pub(super) fn record(&mut self, event: ProcessEvent) -> Result<(), Problem> {
         let ProcessEvent { index, received } = event;
         match received {
-            Ok(WorkerEvent::Event(event)) => self.record_event(index, event),
-            Ok(WorkerEvent::Ended(status)) => self.roles.processes[index].record_exit(status),
+            Ok(ChildEvent::Event(event)) => self.record_event(index, event),
+            Ok(ChildEvent::Ended(status)) => self.roles.processes[index].record_exit(status),
             Err(error) => Err(Problem::Failed(error.to_string())),
         }
     }

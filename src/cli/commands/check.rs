@@ -10,7 +10,7 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::exit::{Exit, Failure, interrupted};
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::{print_verbatim, print_wrapped};
 use crate::transport::delta::floor;
 use s3mq_queue::command::{check_conditions, check_if_match, measure_round_trips};

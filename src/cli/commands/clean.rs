@@ -15,7 +15,7 @@ use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::launch::fleet;
 use crate::model::units::grouped;
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::{eprint_warning, print_verbatim};
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{LakePath, Prefix};

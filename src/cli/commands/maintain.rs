@@ -14,8 +14,8 @@ use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention,
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
 use crate::output::queue_text::preview_lines;
+use crate::process::signals;
 use crate::roles::process::report_failure;
-use crate::system::signals;
 use crate::terminal::console::{
     eprint_warning, eprint_wrapped, is_terminal, print_json, print_wrapped,
 };

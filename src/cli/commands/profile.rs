@@ -11,8 +11,8 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::variable;
 use crate::exit::{Exit, Failure};
 use crate::model::kafka::{KafkaArgs, Property};
+use crate::process::signals;
 use crate::profile::Profile;
-use crate::system::signals;
 use crate::terminal::console::{eprint_warning, print_verbatim};
 use crate::transport::kafka::Cluster;
 

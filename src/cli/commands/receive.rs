@@ -4,7 +4,7 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::{StorageArgs, UncheckedStore};
 use crate::exit::{Exit, Failure};
 use crate::messages::{ReceiveOptions, receive};
-use crate::system::signals;
+use crate::process::signals;
 use crate::transport::delta::connect_offering_creation;
 use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{Queue, StartAt};

@@ -8,7 +8,7 @@ use crate::cli::storage::{StorageArgs, UncheckedStore};
 use crate::exit::{Exit, Failure};
 use crate::messages::{SendOptions, send};
 use crate::model::units::grouped;
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::eprint_wrapped;
 use crate::transport::delta::Table;
 use s3mq_queue::Schema;

@@ -10,7 +10,7 @@ use crate::cli::flags::store_model::ModelArgs;
 use crate::cli::storage::variable;
 use crate::exit::{Exit, Failure};
 use crate::model::units::{mebibytes, parse_address};
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::advice::quoted;
 use crate::terminal::console::{print_faults, print_verbatim};
 use crate::transport::delta::fault_counts;

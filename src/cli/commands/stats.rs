@@ -11,7 +11,7 @@ use crate::exit::{Exit, Failure};
 use crate::model::units::grouped;
 use crate::output::queue_text::summary_lines;
 use crate::output::text_table_pointing_to;
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::{eprint_warning, print_json, print_verbatim};
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;

@@ -6,7 +6,7 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::values::parse_start;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::print_verbatim;
 use crate::transport::delta::{connect_store, resolve_start};
 use s3mq_queue::storage::LakePath;

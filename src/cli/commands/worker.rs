@@ -14,7 +14,7 @@ use crate::launch::local::{Local, StoreFlags};
 use crate::model::fleet::{JOIN_TIMEOUT, Side};
 use crate::model::kafka::KafkaArgs;
 use crate::model::units::Seconds;
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::print_verbatim;
 use crate::transport::kafka::Cluster;
 use s3mq_clock::Anchor;

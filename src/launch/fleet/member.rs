@@ -14,9 +14,10 @@ use super::link::{self, Inbox, Outbox};
 use super::protocol::{Answer, Order, Report, RoleId, WorkerCommand, orders_of, reports_of};
 use super::{GRACE, Registration, Run, locked};
 use crate::exit::Failure;
-use crate::launch::{Worker, WorkerEvent};
+use crate::launch::Worker;
 use crate::model::events::{Event, Requests};
 use crate::model::role::{Instruction, Role};
+use crate::process::child::ChildEvent;
 
 /// A worker that the leader has admitted.
 pub(super) struct Member {
@@ -33,7 +34,7 @@ pub(super) struct Member {
 #[derive(Default)]
 struct Routes {
     last_id: RoleId,
-    running: HashMap<RoleId, mpsc::UnboundedSender<io::Result<WorkerEvent>>>,
+    running: HashMap<RoleId, mpsc::UnboundedSender<io::Result<ChildEvent>>>,
     /// The reason why the worker was lost; `None` while it is connected.
     why_lost: Option<String>,
 }
@@ -135,12 +136,12 @@ async fn route_reports(
                     *error = format!("on {name}: {error}");
                 }
                 if let Some(role) = locked(&routes).running.get(&id) {
-                    let _ = role.send(Ok(WorkerEvent::Event(*event)));
+                    let _ = role.send(Ok(ChildEvent::Event(*event)));
                 }
             }
             Ok(Report::Ended(id, status)) => {
                 let end = match status.map(ExitStatus::from_raw) {
-                    Ok(status) if status.code().is_some() => Ok(WorkerEvent::Ended(status)),
+                    Ok(status) if status.code().is_some() => Ok(ChildEvent::Ended(status)),
                     Ok(status) => Err(format!("on {name}: it was killed ({status})")),
                     Err(problem) => Err(format!("on {name}: {problem}")),
                 };
@@ -164,7 +165,7 @@ async fn route_reports(
 struct RemoteRole {
     id: RoleId,
     outbox: Arc<Outbox>,
-    events: mpsc::UnboundedReceiver<io::Result<WorkerEvent>>,
+    events: mpsc::UnboundedReceiver<io::Result<ChildEvent>>,
 }
 
 impl RemoteRole {
@@ -180,7 +181,7 @@ impl RemoteRole {
 
 #[async_trait]
 impl Worker for RemoteRole {
-    async fn next(&mut self) -> io::Result<WorkerEvent> {
+    async fn next(&mut self) -> io::Result<ChildEvent> {
         self.events
             .recv()
             .await

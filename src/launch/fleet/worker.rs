@@ -23,11 +23,12 @@ use super::protocol::{
 use super::run::{PAYLOAD, unwritable};
 use super::{GRACE, Registration, Run, clocks};
 use crate::exit::{Failure, interrupted};
-use crate::launch::{Launcher, Worker, WorkerEvent};
+use crate::launch::{Launcher, Worker};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::{Event, Requests};
 use crate::model::role::{Instruction, Kind, Paths, Role};
 use crate::output;
+use crate::process::child::ChildEvent;
 use crate::system::machine::CpuUsage;
 use s3mq_clock::Anchor;
 
@@ -327,8 +328,8 @@ async fn relay(
                 apply_command(command, worker, role).await?;
             }
             next = worker.next() => match next {
-                Ok(WorkerEvent::Event(event)) => report_event(id, event, correction_us, outbox),
-                Ok(WorkerEvent::Ended(status)) => return Ok(status.into_raw()),
+                Ok(ChildEvent::Event(event)) => report_event(id, event, correction_us, outbox),
+                Ok(ChildEvent::Ended(status)) => return Ok(status.into_raw()),
                 Err(error) => return Err(error.to_string()),
             },
         }

@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::launch::WorkerEvent;
-use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
+use crate::process::child::{Child, ChildEvent};
 use crate::terminal::console::{eprint_warning, print_event};
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{CheckpointOptions, RetentionOptions};
@@ -80,16 +79,16 @@ async fn run_checkpoint_process(
     let mut answer = None;
     loop {
         match child.next().await? {
-            WorkerEvent::Event(Event::Checkpointed { requests, .. }) => {
+            ChildEvent::Event(Event::Checkpointed { requests, .. }) => {
                 answer = Some((requests, Ok(())))
             }
-            WorkerEvent::Event(Event::Failed {
+            ChildEvent::Event(Event::Failed {
                 error, requests, ..
             }) => {
                 answer = Some((requests.unwrap_or_default(), Err(error)));
             }
-            WorkerEvent::Event(_) => {}
-            WorkerEvent::Ended(status) => {
+            ChildEvent::Event(_) => {}
+            ChildEvent::Ended(status) => {
                 return Ok(answer.unwrap_or_else(|| failed(format!("it ended early ({status})"))));
             }
         }
@@ -126,11 +125,11 @@ async fn run_retention_round(arguments: &[String]) -> std::io::Result<()> {
     let mut child = Child::start("maintain".to_owned(), arguments, &[], Stdio::piped())?;
     loop {
         match child.next().await? {
-            WorkerEvent::Event(Event::Failed { error, .. }) => {
+            ChildEvent::Event(Event::Failed { error, .. }) => {
                 eprint_warning(&format!("--retention: {error}"))
             }
-            WorkerEvent::Event(event) => print_event(&event),
-            WorkerEvent::Ended(_) => return Ok(()),
+            ChildEvent::Event(event) => print_event(&event),
+            ChildEvent::Ended(_) => return Ok(()),
         }
     }
 }

@@ -13,7 +13,7 @@ use super::topics::TrialStream;
 use super::{Cluster, Topics};
 use crate::exit::{Failure, interrupted};
 use crate::model::settings::ReceiverSettings;
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::print_verbatim;
 
 /// How long `clean` watches a topic. If the topic grows in this time, a bench is still using it.

@@ -27,7 +27,7 @@ use crate::model::record::{BaselineRecord, CommandKind};
 use crate::model::result::TransportKind;
 use crate::model::run::RunSettings;
 use crate::output::{lock_directory, prepare_directory};
-use crate::system::signals;
+use crate::process::signals;
 use crate::terminal::console::{eprint_warning, print_wrapped, reserve_stdout_for_json};
 use crate::transport::Transport;
 use crate::transport::kafka::Cluster;

@@ -19,12 +19,18 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader
 use tokio::process::Command;
 use tokio::sync::mpsc;
 
-use super::WorkerEvent;
 use crate::model::events::Event;
 use crate::terminal::console::eprint_wrapped;
 
 /// How long a child may take to end after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(2);
+
+/// An event of a child, or its end.
+pub(crate) enum ChildEvent {
+    Event(Event),
+    /// The child has ended. No more events follow.
+    Ended(ExitStatus),
+}
 
 /// A child process.
 pub(crate) struct Child {
@@ -67,11 +73,11 @@ impl Child {
     }
 
     /// Returns the next event, or the exit status after the last event. Cancel safe.
-    pub(crate) async fn next(&mut self) -> std::io::Result<WorkerEvent> {
+    pub(crate) async fn next(&mut self) -> std::io::Result<ChildEvent> {
         if let Some(event) = self.events.recv().await {
-            return event.map(WorkerEvent::Event);
+            return event.map(ChildEvent::Event);
         }
-        self.process.wait().await.map(WorkerEvent::Ended)
+        self.process.wait().await.map(ChildEvent::Ended)
     }
 
     /// Writes `text` to the child's standard input. Ignores errors: [`next`](Self::next) reports
