@@ -24,7 +24,6 @@ pub(crate) use judge::assessment::{
 pub(crate) use judge::catch_up::CatchUp;
 pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 pub(crate) use judge::conclusion::Conclusion;
-pub(crate) use judge::figure::latency;
 pub(crate) use judge::gates::GateCheck;
 pub(crate) use judge::machine::machine_limits;
 pub(crate) use judge::result_set::{Kind, ResultSet};
@@ -35,5 +34,5 @@ pub(crate) use results::naming::MAX_NAME_CHARS;
 pub(crate) use results::ownership::rates_in;
 pub(crate) use results::rate_result::{Interval, RateResult};
 pub(crate) use results::read_error::ReadError;
-pub(crate) use results::settings::{MissingFields, Settings, option_of_setting};
+pub(crate) use results::settings::{MissingFields, Settings};
 pub(crate) use results::sweep::Sweep;

@@ -7,9 +7,9 @@ use indicatif::HumanDuration;
 
 use super::Config;
 use crate::analysis::results::timeline::TimelineRow;
-use crate::analysis::{Tone, latency, marked_latency};
+use crate::analysis::{Tone, marked_latency};
 use crate::cost::plan::run_seconds;
-use crate::model::amounts::counted;
+use crate::model::amounts::{counted, latency};
 use crate::model::result::{FaultCount, RunInfo, StepReport};
 use crate::model::units::grouped;
 use crate::output::with_colour;

@@ -30,6 +30,5 @@ pub(crate) use run::{Expense, add_costs, add_unmeasured_costs, expense};
 pub(crate) use time::retention_in_words;
 pub(crate) use traffic::Traffic;
 pub(crate) use traffic::footprint::{Footprint, Stored};
-pub(crate) use workload::compression::compression_ratio;
 pub(crate) use workload::topic::Topic;
 pub(crate) use workload::{Deployment, PriceOrigin};

@@ -1,4 +1,4 @@
-//! Rounds dollars, sizes and counts, and formats them for people.
+//! Rounds dollars, latencies, sizes and counts, and formats them for people.
 
 use super::units::grouped;
 
@@ -79,4 +79,15 @@ pub(crate) fn estimated_size(bytes: f64) -> String {
 pub(crate) fn counted(count: u64, noun: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
     format!("{} {noun}{ending}", grouped(count))
+}
+
+/// A latency as text, to three digits at most: `7.4 ms`, `993 ms`, `1.47 s`, `12.3 s`.
+pub(crate) fn latency(seconds: f64) -> String {
+    match seconds {
+        ..0.009_95 => format!("{:.1} ms", seconds * 1e3),
+        ..0.999_5 => format!("{:.0} ms", seconds * 1e3),
+        ..9.995 => format!("{seconds:.2} s"),
+        ..99.95 => format!("{seconds:.1} s"),
+        _ => format!("{seconds:.0} s"),
+    }
 }

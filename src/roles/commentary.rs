@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::analysis::latency;
 use crate::measure::LatencySummary;
+use crate::model::amounts::latency;
 use crate::model::events::{ConsumerSummary, Ended, Event, ProducerSummary, ReceivedInterval};
 use crate::model::units::grouped;
 use crate::terminal::console::{eprint_warning, eprint_wrapped};

@@ -7,8 +7,8 @@ use crate::measure::{Stage, StageSummary};
 use crate::model::client::Client;
 use crate::model::result::StepReport;
 
-use crate::analysis::judge::figure::latency;
 use crate::analysis::judge::floor::{overlapped_us, waiting_us};
+use crate::model::amounts::latency;
 
 /// A latency counts as far above its floor if it exceeds an idle store's latency both by this
 /// factor and by `MIN_EXCESS_US`. The idle latency is the wait for the commit interval plus the

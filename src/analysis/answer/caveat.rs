@@ -7,9 +7,8 @@ use strum::EnumDiscriminants;
 use super::finding_list::{Entry, FindingList};
 use super::short_run::ShortRun;
 use crate::analysis::judge::search::AtLeast;
-use crate::analysis::latency;
 use crate::cost::BillRange;
-use crate::model::amounts::{dollars, dollars_between};
+use crate::model::amounts::{dollars, dollars_between, latency};
 use crate::model::hosts::HostNames;
 use crate::model::result::FewerCommits;
 

@@ -2,9 +2,10 @@
 
 use crate::analysis::RunContext;
 use crate::analysis::judge::assessment::percentile_doubt;
-use crate::analysis::judge::figure::{Figure, Unit, latency};
+use crate::analysis::judge::figure::{Figure, Unit};
 use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
+use crate::model::amounts::latency;
 use crate::model::result::StepReport;
 
 /// Returns the prefix `~` if a latency percentile is unreliable, or if the measuring machine may

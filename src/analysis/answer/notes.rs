@@ -2,8 +2,8 @@
 
 use s3mq_queue::WaitReason;
 
-use crate::analysis::judge::figure::latency;
 use crate::analysis::reasons;
+use crate::model::amounts::latency;
 use crate::model::events::ConsumerSummary;
 use crate::model::hosts::delaying_pause_seconds;
 use crate::model::result::{LatencyShift, StepReport};

@@ -2,12 +2,12 @@
 
 use super::Tone;
 use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
-use crate::analysis::judge::figure::{Figure, latency};
+use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Theme;
 use crate::analysis::{CatchUp, Kind, ResultSet, RunContext, Sweep};
 use crate::cost::{MonthlyCost, Stored};
 use crate::measure::Percentiles;
-use crate::model::amounts::three_digits;
+use crate::model::amounts::{latency, three_digits};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{

@@ -5,10 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::analysis::judge::figure::{Figure, SENT_NOT_CARRIED, Unit, latency};
+use crate::analysis::judge::figure::{Figure, SENT_NOT_CARRIED, Unit};
 use crate::analysis::reasons;
 use crate::cost::{LatencyLimit, MonthlyCost};
 use crate::measure::{Bounds, Percentiles};
+use crate::model::amounts::latency;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 

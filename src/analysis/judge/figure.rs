@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::cost::MonthlyCost;
 use crate::measure::LatencySummary;
-use crate::model::amounts::{dollars, measured_rate};
+use crate::model::amounts::{dollars, latency, measured_rate};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped, parse_count, parse_number};
 
@@ -289,17 +289,6 @@ impl Unit {
             Self::DollarsPerMonth => format!("${value:.2}"),
             Self::Messages => self.show(value),
         }
-    }
-}
-
-/// A latency as text, to three digits at most: `7.4 ms`, `993 ms`, `1.47 s`, `12.3 s`.
-pub(crate) fn latency(seconds: f64) -> String {
-    match seconds {
-        ..0.009_95 => format!("{:.1} ms", seconds * 1e3),
-        ..0.999_5 => format!("{:.0} ms", seconds * 1e3),
-        ..9.995 => format!("{seconds:.2} s"),
-        ..99.95 => format!("{seconds:.1} s"),
-        _ => format!("{seconds:.0} s"),
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::model::client::Client;
 use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
-use crate::model::result::{Deadlines, RunInfo};
+use crate::model::result::{Deadlines, RunInfo, option_of_setting};
 use crate::model::store::{comparable_header, refitted_model};
 use crate::model::units::Seconds;
 use crate::model::variant::distinct;
@@ -343,22 +343,6 @@ pub(crate) fn display_name(name: &str) -> String {
 /// Like [`display_name`], for the middle of a sentence, where a field's name needs quotes.
 pub(crate) fn quoted_name(name: &str) -> String {
     option_of_setting(name).unwrap_or_else(|| format!("`{name}`"))
-}
-
-/// The option behind a field of the results, if the two are spelled differently.
-pub(crate) fn option_of_setting(name: &str) -> Option<String> {
-    if let Some(property) = name.strip_prefix("kafka.settings.") {
-        return Some(format!("--kafka-config {property}"));
-    }
-    let option = match name {
-        "autocommit_duration_ms" => "--commit-interval (ms)",
-        "seconds_to_stream" => "--duration (s)",
-        "until_decided" => "--duration auto",
-        "message_bytes" => "--message-size (bytes)",
-        "subscription.more_names" => "--subscription",
-        _ => return None,
-    };
-    Some(option.to_owned())
 }
 
 /// The Kafka client defaults that the builds of some runs had and others lacked, as `KEY=VALUE`.

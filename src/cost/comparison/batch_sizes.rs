@@ -8,11 +8,11 @@ use std::path::Path;
 
 use s3mq_queue::DataCompression;
 
-use crate::cost::workload::compression::SAMPLE_START_US;
 use crate::input::MAX_MESSAGE_BYTES;
 use crate::model::config::CommitInterval;
 use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo, LIBRDKAFKA_BATCH_SIZE};
 use crate::model::result::RunInfo;
+use crate::model::workload::compression::SAMPLE_START_US;
 use crate::model::workload::{Keys, Payload, Records, Sampling};
 
 /// The lengths of the sampled batches, besides that of a full batch.

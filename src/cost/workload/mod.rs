@@ -1,6 +1,5 @@
 //! The settings that a cost depends on.
 
-pub(super) mod compression;
 pub(super) mod topic;
 pub(super) mod writes;
 

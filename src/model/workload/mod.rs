@@ -1,6 +1,7 @@
 //! Generates the workload: the due times, contents and keys of messages.
 
 mod arrivals;
+pub(crate) mod compression;
 mod keys;
 mod payload;
 mod poisson;

@@ -1,8 +1,9 @@
 //! The caption of a chart that is exported as a standalone image. The answer explains only the
 //! message rates that decide its verdict, but a chart shows all rates, so its caption covers all.
 
-use crate::analysis::{ResultSet, RunVerdict, Sweep, latency};
+use crate::analysis::{ResultSet, RunVerdict, Sweep};
 use crate::measure::is_supported;
+use crate::model::amounts::latency;
 use crate::model::result::{Outcome, StepReport};
 use crate::system::machine::MachineLoad;
 

@@ -9,9 +9,9 @@ use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, add_broker_price, cost_limits, latency_limits};
 use super::timelines::Timelines;
 use super::variants::latency_over_option;
-use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, latency};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep};
 use crate::cost::{Deployment, MonthlyCost};
-use crate::model::amounts::three_digits;
+use crate::model::amounts::{latency, three_digits};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 

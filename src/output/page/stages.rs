@@ -7,8 +7,9 @@ use super::axis::number;
 use super::bars::{Bar, BarChart, Part};
 use super::chart::AxisUnit;
 use super::groups::{RunGroup, run_groups};
-use crate::analysis::{ResultSet, Sweep, latency};
+use crate::analysis::{ResultSet, Sweep};
 use crate::measure::Stage;
+use crate::model::amounts::latency;
 use crate::model::result::{Outcome, StepReport};
 use crate::output::cells::{UNKNOWN, stage_summary};
 

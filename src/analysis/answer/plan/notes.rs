@@ -6,8 +6,8 @@ use super::{PlanAnswer, PlannedRate};
 use crate::analysis::answer::finding_list::FindingList;
 use crate::analysis::answer::money::{clusters, obstacle_clause};
 use crate::analysis::answer::wording::{listed, paragraph, sentence};
-use crate::analysis::latency;
 use crate::cost::{Cheaper, PriceOrigin};
+use crate::model::amounts::latency;
 use crate::model::variant::distinct;
 
 const COMPRESSION_MAY_DECIDE: &str = "compression may change the winner";

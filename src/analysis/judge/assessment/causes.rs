@@ -1,8 +1,8 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
-use crate::analysis::{Assertion, latency, machine_limits};
+use crate::analysis::{Assertion, machine_limits};
 use crate::measure::{Stage, StageSummary};
-use crate::model::amounts::measured_rate;
+use crate::model::amounts::{latency, measured_rate};
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;
