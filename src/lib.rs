@@ -8,6 +8,7 @@ pub mod cli;
 mod compat;
 mod cost;
 pub mod exit;
+mod files;
 #[cfg(test)]
 mod fixtures;
 #[doc(hidden)]

@@ -10,10 +10,10 @@ use crate::analysis::{
     Assertion, Assessment, Attempt, Found, RunContext, Search, objective_in_words,
 };
 use crate::exit::Failure;
+use crate::files::PartialFile;
 use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Rate, Seconds};
-use crate::output::PartialFile;
 use crate::terminal::console::eprint_warning;
 
 /// A confirmation run lasts this many times as long as a trial run.

@@ -9,8 +9,9 @@ use super::resume::say_how_to_resume;
 use super::{BenchError, Session};
 use crate::analysis::{Answer, Experiment, ResultSet};
 use crate::exit::{Exit, Failure};
+use crate::files::PartialFile;
 use crate::model::record::Ending;
-use crate::output::{PartialFile, page, short_answer};
+use crate::output::{page, short_answer};
 use crate::terminal::console::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
 
 impl Session {

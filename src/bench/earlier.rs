@@ -11,9 +11,10 @@ use super::Config;
 use crate::analysis::results::ownership::{Origin, RateFile, SUMMARY, is_ours, places_of_sweeps};
 use crate::analysis::{Attempt, Experiment, RateResult, rates_in, read_record};
 use crate::exit::Failure;
+use crate::files::remove_if_exists;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
-use crate::output::{self, page};
+use crate::output::page;
 use crate::terminal::console::{eprint_warning, print_wrapped};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
@@ -241,7 +242,7 @@ pub(super) fn discard_finished(directory: &Path, rates: &[Rate]) -> io::Result<(
 /// content may be truncated at any point.
 pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()> {
     for file in files_of(directory, rates, FileState::Partial) {
-        output::remove_if_exists(&file)?;
+        remove_if_exists(&file)?;
     }
     Ok(())
 }
@@ -279,7 +280,7 @@ fn is_removable(file: &Path) -> bool {
 fn remove_ours(files: impl IntoIterator<Item = PathBuf>) -> io::Result<()> {
     for file in files {
         if is_removable(&file) {
-            output::remove_if_exists(&file)?;
+            remove_if_exists(&file)?;
         }
     }
     Ok(())

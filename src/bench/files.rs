@@ -6,10 +6,13 @@ use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use crate::analysis::results::timeline::WholeTimeline;
+use crate::files::{
+    Hlog, PartialFile, RateCsv, finish_partial, partial_name, rate_json, read_run_comment,
+};
 use crate::measure::PercentileRow;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
-use crate::output::{self, Hlog, PartialFile, RateCsv, partial_name};
+use crate::output;
 
 /// The files that a consumer writes.
 pub(super) struct ConsumerPaths {
@@ -34,9 +37,9 @@ impl ConsumerPaths {
 
     /// Gives the files their final names.
     fn promote(&self) -> io::Result<()> {
-        output::finish_partial(&self.rows)?;
-        output::finish_partial(&self.hlog)?;
-        output::finish_partial(&self.raw)
+        finish_partial(&self.rows)?;
+        finish_partial(&self.hlog)?;
+        finish_partial(&self.raw)
     }
 }
 
@@ -77,7 +80,7 @@ impl Files {
             self.write_merged_rows(&timeline.cumulative)?;
             self.write_merged_hlog()?;
         }
-        write_partial(&self.json, &output::rate_json(info, step))
+        write_partial(&self.json, &rate_json(info, step))
     }
 
     /// Writes the CSV of a rate with several consumers, from their `cumulative` percentiles.
@@ -92,7 +95,7 @@ impl Files {
     /// Merges the consumers' histogram interval logs into one file.
     fn write_merged_hlog(&self) -> io::Result<()> {
         let run_line = match self.consumers.first() {
-            Some(first) => output::read_run_comment(first.open_partial_hlog()?)?,
+            Some(first) => read_run_comment(first.open_partial_hlog()?)?,
             None => None,
         };
         let logs = self
@@ -111,8 +114,8 @@ impl Files {
             consumer.promote()?;
         }
         self.merged.promote()?;
-        output::finish_partial(&self.intervals)?;
-        output::finish_partial(&self.json)
+        finish_partial(&self.intervals)?;
+        finish_partial(&self.json)
     }
 }
 

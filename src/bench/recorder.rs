@@ -11,6 +11,7 @@ use super::earlier::{discard_reports, is_foreign};
 use super::{BenchError, Config};
 use crate::analysis::results::ownership::{Origin, SUMMARY};
 use crate::exit::{Exit, Failure};
+use crate::files::{PartialFile, remove_if_exists};
 use crate::model::groups::loss_cause;
 use crate::model::record::{
     BaselineRecord, CommandKind, ComparisonRecord, Ending, InvocationKey, Record, RunRecord,
@@ -18,7 +19,7 @@ use crate::model::record::{
 };
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
-use crate::output::{self, PartialFile, SummedSweep};
+use crate::output::{self, SummedSweep};
 
 pub(crate) struct Recorder {
     output_dir: PathBuf,
@@ -218,7 +219,7 @@ impl Recorder {
         let partial = self.output_dir.join(Record::PARTIAL_FILE);
         match &self.earlier_partial {
             Some(bytes) => PartialFile::write_whole(&partial, bytes),
-            None => output::remove_if_exists(&partial),
+            None => remove_if_exists(&partial),
         }
     }
 
@@ -227,7 +228,7 @@ impl Recorder {
         let file = self.output_dir.join(self.record.file_name());
         PartialFile::write_whole(&file, json.as_bytes())?;
         if self.record.has_results() {
-            output::remove_if_exists(&self.output_dir.join(Record::PARTIAL_FILE))?;
+            remove_if_exists(&self.output_dir.join(Record::PARTIAL_FILE))?;
             if !self.has_replaced_reports {
                 discard_reports(&self.output_dir, &self.record)?;
                 self.has_replaced_reports = true;

@@ -5,6 +5,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::step::{Measurement, Step};
 use super::{BenchError, Config, Console, Files, Recorder, earlier, unless_stopped};
+use crate::files::prepare_directory;
 use crate::launch::Launcher;
 use crate::model::groups::loss_cause;
 use crate::model::result::{FaultCount, StepReport};
@@ -42,7 +43,7 @@ impl Run<'_> {
     }
 
     async fn measure_and_clean_up(&mut self) -> Result<StepReport, BenchError> {
-        output::prepare_directory(&self.config.output.output_dir)?;
+        prepare_directory(&self.config.output.output_dir)?;
         let topics = self.prepare_topics().await?;
         let step = self.measure(topics).await?;
         if !self.config.output.keep_data {

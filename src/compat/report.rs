@@ -19,6 +19,7 @@ use crate::model::units::Rate;
 use crate::model::workload::MAX_BATCH_BYTES;
 use crate::system::machine::Machine;
 
+pub use crate::files::{PartialFile, prepare_file};
 pub use crate::model::cost::{Cost, Load, Prices, Usage};
 pub use crate::model::fleet::{Bounds, FleetReport, Host, HostReport};
 pub use crate::model::kafka::KafkaInfo;
@@ -26,7 +27,6 @@ pub use crate::model::result::{
     BesidePause, Deadlines, FaultCount, FaultRules, Outcome, PauseEffect, PayloadFile, Process,
     RssGrowth, StoreModel, TransportKind, Verdict,
 };
-pub use crate::output::{PartialFile, prepare_file};
 
 /// What all rates of a sweep have in common.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -212,5 +212,5 @@ pub fn step_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
         None => "",
     };
     file["run"]["delays"] = delays.into();
-    crate::output::rate_json_of(file)
+    crate::files::rate_json_of(file)
 }

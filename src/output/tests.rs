@@ -3,6 +3,7 @@
 use super::log_age_table::log_age_table;
 use super::rate_table::rate_table;
 use super::*;
+use crate::files::{Hlog, HlogSum, rate_json};
 use crate::fixtures::nothing_measured;
 use crate::measure::{Percentiles, Sample};
 use crate::model::tests::info_of;

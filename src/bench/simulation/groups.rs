@@ -5,10 +5,9 @@ use serde_json::json;
 use super::tables::Bench;
 use super::*;
 use crate::analysis::Interval;
-use crate::model::events::Consumed;
-use crate::model::events::ConsumerSummary;
+use crate::files::PartialFile;
+use crate::model::events::{Consumed, ConsumerSummary};
 use crate::model::lease::{LeaseLoss, LeaseLossCause};
-use crate::output::PartialFile;
 
 const TWO: &str = "--subscription billing --subscription search";
 

@@ -3,6 +3,7 @@
 
 use std::sync::Mutex;
 
+use crate::files::rate_json;
 use s3mq_queue::storage;
 use s3mq_server::Server;
 use s3mq_testkit::{S3, run_seeded, set_round_trip};
@@ -77,8 +78,7 @@ impl Bench {
             failures,
         } = run_seeded(self.seed, self.sweep());
         assert!(error.is_empty(), "{error}: {failures:?}");
-        let file: Value =
-            serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
+        let file: Value = serde_json::from_slice(&rate_json(&self.info, &steps[0])).unwrap();
         Finished {
             result: file["result"].clone(),
             summary: output::summary_json(&self.info, &steps[0]).into(),

@@ -6,10 +6,11 @@ use clap::Args as ClapArgs;
 
 use crate::analysis::interval_in_words;
 use crate::exit::{Exit, Failure};
+use crate::files::HlogSum;
 use crate::input;
 use crate::measure::{CONFIDENCE, Latencies};
 use crate::model::units::grouped;
-use crate::output::{HlogSum, text_table};
+use crate::output::text_table;
 use crate::terminal::console::{eprint_warning, print_verbatim};
 
 /// Add up the interval logs (.hlog) of several runs or hosts into one summary

@@ -8,7 +8,8 @@ use crate::analysis::ResultSet;
 use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
-use crate::output::{PartialFile, markdown, page, short_answer};
+use crate::files::PartialFile;
+use crate::output::{markdown, page, short_answer};
 use crate::terminal::console::{eprint_warning, print_styled, print_verbatim};
 
 /// Draw the results of a bench, or of several, as one HTML file

@@ -13,8 +13,9 @@ use super::run::{RESULTS, Run, key_in, part_name, unwritable};
 use crate::analysis::Attempt;
 use crate::analysis::results::ownership::{RateFile, SUMMARY, is_ours};
 use crate::exit::Failure;
+use crate::files::prepare_file;
 use crate::model::record::{CommandKind, Record, RunState};
-use crate::output::{page, prepare_file};
+use crate::output::page;
 use s3mq_queue::storage::{Prefix, Store};
 
 /// How many files are transferred at once. Each transfer holds one part of its file in memory.

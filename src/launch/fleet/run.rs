@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use super::bucket::Bucket;
 use super::manifest::refuse_live;
 use crate::exit::Failure;
-use crate::output::PartialFile;
+use crate::files::PartialFile;
 use s3mq_queue::storage::{Prefix, Store};
 
 /// The object that names the run's leader and its current phase.

@@ -23,11 +23,11 @@ use super::protocol::{
 use super::run::{PAYLOAD, unwritable};
 use super::{GRACE, Registration, Run, clocks};
 use crate::exit::{Failure, interrupted};
+use crate::files::{finish_partial, remove_with_partial};
 use crate::launch::{Launcher, Worker};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::{Event, Requests};
 use crate::model::role::{Instruction, Kind, Paths, Role};
-use crate::output;
 use crate::process::child::ChildEvent;
 use crate::system::machine::CpuUsage;
 use s3mq_clock::Anchor;
@@ -228,9 +228,9 @@ impl Session<'_> {
         for RoleFile { name, path } in std::mem::take(&mut self.files) {
             // The consumers of a bench leave their files with the suffix `.partial`, so rename the
             // file first.
-            output::finish_partial(&path).map_err(unwritable)?;
+            finish_partial(&path).map_err(unwritable)?;
             self.run.upload(&path, &name).await?;
-            output::remove_with_partial(&path).map_err(unwritable)?;
+            remove_with_partial(&path).map_err(unwritable)?;
         }
         Ok(())
     }

@@ -3,11 +3,11 @@
 use super::PageError;
 use super::chart::ConfidenceInterval;
 use crate::analysis::{Assertion, RateResult, Sweep};
+use crate::files::latencies_of_log;
 use crate::input;
 use crate::measure::{Latencies, Percentiles};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
-use crate::output::hlog::latencies_of_log;
 
 const PERCENTILES: &str = "10,25,50,75,90,95,98,99,99.5,99.8,99.9,99.95,99.99,99.999";
 

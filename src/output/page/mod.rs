@@ -33,8 +33,8 @@ use std::path::PathBuf;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::findings::baseline_sections;
-use super::hlog::SumError;
 use crate::analysis::{Answer, ReadError, ResultSet};
+use crate::files::SumError;
 use caption::Caption;
 use curves::Curves;
 use lead::LeadKind;

@@ -4,11 +4,11 @@ use std::io::{self, Write};
 use std::marker::PhantomData;
 use std::path::Path;
 
+use crate::files::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
 use crate::measure::{PercentileRow, Sample};
 use crate::model::events::Event;
 use crate::model::result::FORMAT_VERSION;
 use crate::model::settings::ConsumerSettings;
-use crate::output::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
 use crate::transport::Delivery;
 
 /// The callbacks through which a consumer outputs its measurements. An error from a callback ends

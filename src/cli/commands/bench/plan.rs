@@ -12,10 +12,11 @@ use crate::cli::parsing::given_options::GivenOptions;
 use crate::cost::Cheaper;
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::exit::{Exit, Failure};
+use crate::files::PartialFile;
 use crate::model::kafka::Property;
 use crate::model::store::StoreKind;
 use crate::output::page::PlanChart;
-use crate::output::{DryRun, PartialFile, plan_answer};
+use crate::output::{DryRun, plan_answer};
 use crate::terminal::console::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use s3mq_queue::DataCompression;
 

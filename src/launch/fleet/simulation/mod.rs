@@ -692,7 +692,7 @@ async fn only_results_are_stored_and_only_when_they_change() {
         "old/summary.csv",
         "10ms/summary.csv",
     ] {
-        crate::output::prepare_file(&from.path().join(name)).unwrap();
+        crate::files::prepare_file(&from.path().join(name)).unwrap();
         fs::write(from.path().join(name), "").unwrap();
     }
     fs::write(from.path().join("summary.csv"), "rate,\n1,\n2,\n3,\n").unwrap();

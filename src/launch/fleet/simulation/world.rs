@@ -432,7 +432,7 @@ async fn record() -> Vec<Recording> {
             let events = actor.record(memory).await;
             let files = files_of(&role)
                 .iter()
-                .map(|file| fs::read(crate::output::partial_name(&file.path)).unwrap())
+                .map(|file| fs::read(crate::files::partial_name(&file.path)).unwrap())
                 .collect();
             locked(&recorded).push(Recording {
                 kind: role.kind,
