@@ -31,7 +31,6 @@ pub(crate) use judge::search::{Attempt, Found, Search};
 pub(crate) use results::context::{RunContext, interval_name};
 pub(crate) use results::experiment::{Experiment, Figures, Finder, Unfinished, read_record};
 pub(crate) use results::naming::MAX_NAME_CHARS;
-pub(crate) use results::ownership::rates_in;
 pub(crate) use results::rate_result::{Interval, RateResult};
 pub(crate) use results::read_error::ReadError;
 pub(crate) use results::settings::{MissingFields, Settings};

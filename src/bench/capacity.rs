@@ -11,6 +11,7 @@ use crate::analysis::{
 };
 use crate::exit::Failure;
 use crate::files::PartialFile;
+use crate::files::ownership::SEARCH;
 use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Rate, Seconds};
@@ -92,7 +93,7 @@ impl Capacity {
             let mut sweep = variant.in_directory(&variant.info.variant.directory());
             // No rate is planned, since the search chooses each from the results so far.
             sweep.rates.clear();
-            refuse_foreign([sweep.output.output_dir.join(Attempt::FILE)])?;
+            refuse_foreign([sweep.output.output_dir.join(SEARCH)])?;
             sweeps.push(sweep);
         }
         session.prepare(&sweeps).await?;
@@ -193,5 +194,5 @@ fn write_attempts(output_dir: &Path, attempts: &[Attempt]) -> std::io::Result<()
         writer.serialize(attempt)?;
     }
     let text = writer.into_inner().map_err(|error| error.into_error())?;
-    PartialFile::write_whole(&output_dir.join(Attempt::FILE), &text)
+    PartialFile::write_whole(&output_dir.join(SEARCH), &text)
 }

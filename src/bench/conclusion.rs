@@ -10,6 +10,7 @@ use super::{BenchError, Session};
 use crate::analysis::{Answer, Experiment, ResultSet};
 use crate::exit::{Exit, Failure};
 use crate::files::PartialFile;
+use crate::files::ownership::{PARTIAL_PICTURE, PARTIAL_REPORT, PICTURE, REPORT};
 use crate::model::record::Ending;
 use crate::output::{page, short_answer};
 use crate::terminal::console::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
@@ -81,9 +82,9 @@ fn write_report(
     answer: &Answer,
 ) -> io::Result<PathBuf> {
     let (name, picture_name) = if experiment.record.has_results() {
-        (page::FILE, page::PICTURE_FILE)
+        (REPORT, PICTURE)
     } else {
-        (page::PARTIAL_FILE, page::PARTIAL_PICTURE_FILE)
+        (PARTIAL_REPORT, PARTIAL_PICTURE)
     };
     let file = experiment.directory.join(name);
     let html = page::page(results, answer).map_err(io::Error::other)?;

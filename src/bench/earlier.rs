@@ -2,23 +2,25 @@
 //! names it needs, and only once it has finished a run. It says so at its start. At its end,
 //! it warns if results with other settings have stayed.
 //!
-//! Results are deleted only here. [`crate::analysis::results::ownership`] says which files are s3mq's.
+//! Results are deleted only here. [`crate::files::ownership`] says which files are s3mq's.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Config;
-use crate::analysis::results::ownership::{Origin, RateFile, SUMMARY, is_ours, places_of_sweeps};
-use crate::analysis::{Attempt, Experiment, RateResult, rates_in, read_record};
+use crate::analysis::{Experiment, RateResult, read_record};
 use crate::exit::Failure;
+use crate::files::ownership::{
+    Origin, PARTIAL_PICTURE, PARTIAL_REPORT, PICTURE, REPORT, RateFile, SEARCH, SUMMARY, is_ours,
+    places_of_sweeps, rates_in,
+};
 use crate::files::remove_if_exists;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
-use crate::output::page;
 use crate::terminal::console::{eprint_warning, print_wrapped};
 
-const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
-const PICTURES: [&str; 2] = [page::PICTURE_FILE, page::PARTIAL_PICTURE_FILE];
+const REPORTS: [&str; 2] = [REPORT, PARTIAL_REPORT];
+const PICTURES: [&str; 2] = [PICTURE, PARTIAL_PICTURE];
 /// A message names at most this many files, and counts the others.
 const MAX_ANNOUNCED: usize = 8;
 
@@ -156,7 +158,7 @@ fn replaced_files(output_dir: &Path, record: &Record) -> Vec<PathBuf> {
     if record.has_variants() {
         summaries.push(SUMMARY.into());
     }
-    summaries.extend([page::FILE, page::PICTURE_FILE, Record::FILE].map(PathBuf::from));
+    summaries.extend([REPORT, PICTURE, Record::FILE].map(PathBuf::from));
 
     // A resumed bench already has results, so the summaries and the report are its own.
     if !record.has_results() {
@@ -174,7 +176,7 @@ pub(super) fn discard_reports(output_dir: &Path, record: &Record) -> io::Result<
         let directory = output_dir.join(&sweep.directory);
         remove_ours(names.iter().map(|name| directory.join(name)))?;
         if record.command == CommandKind::Capacity {
-            remove_ours([directory.join(Attempt::FILE)])?;
+            remove_ours([directory.join(SEARCH)])?;
         }
     }
     Ok(())

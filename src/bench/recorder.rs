@@ -9,8 +9,8 @@ use std::{fs, io};
 
 use super::earlier::{discard_reports, is_foreign};
 use super::{BenchError, Config};
-use crate::analysis::results::ownership::{Origin, SUMMARY};
 use crate::exit::{Exit, Failure};
+use crate::files::ownership::{Origin, SUMMARY};
 use crate::files::{PartialFile, remove_if_exists};
 use crate::model::groups::loss_cause;
 use crate::model::record::{

@@ -2,6 +2,7 @@
 //! is always whole ([`PartialFile`]).
 
 mod hlog;
+pub(crate) mod ownership;
 mod partial;
 mod rate_csv;
 mod rate_json;

@@ -13,9 +13,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::analysis::results::ownership::is_ours;
 use crate::analysis::results::rate_result::read_csv;
 use crate::analysis::{ReadError, RunContext};
+use crate::files::ownership::{SEARCH, is_ours};
 use crate::model::amounts::significant;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
@@ -127,8 +127,6 @@ fn p99_seconds(step: &StepReport) -> Option<f64> {
 }
 
 impl Attempt {
-    pub(crate) const FILE: &str = "search.csv";
-
     pub(crate) fn new(
         step: &StepReport,
         seconds: f64,
@@ -151,7 +149,7 @@ impl Attempt {
     /// Reads the attempts from the `search.csv` in `directory`. The list is empty if no search
     /// wrote that file.
     pub(crate) fn read_all(directory: &Path) -> Result<Vec<Self>, ReadError> {
-        let file = directory.join(Self::FILE);
+        let file = directory.join(SEARCH);
         if !is_ours(&file) {
             return Ok(Vec::new());
         }

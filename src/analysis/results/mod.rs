@@ -3,7 +3,6 @@
 pub(super) mod context;
 pub(super) mod experiment;
 pub(super) mod naming;
-pub(crate) mod ownership;
 pub(super) mod rate_result;
 pub(super) mod read_error;
 pub(super) mod settings;

@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use super::context::parse_conditions;
-use super::ownership::RateFile;
 use super::rate_result::mixed_setting;
 use super::settings::quoted_name;
 use crate::analysis::{Attempt, Found, RateResult, ReadError, RunContext, Search, interval_name};
+use crate::files::ownership::RateFile;
 use crate::model::record::{CommandKind, Record, RunState, SweepRecord};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;

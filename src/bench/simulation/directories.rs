@@ -5,10 +5,10 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::analysis::results::ownership::{SUMMARY, is_ours, next_invocation};
-use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet, rates_in};
+use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet};
 use crate::bench::sweep::SweepOptions;
 use crate::exit::Exit;
+use crate::files::ownership::{SUMMARY, is_ours, next_invocation, rates_in};
 use crate::model::config::CommitInterval;
 use crate::model::run::Timing;
 use crate::model::units::Seconds;

@@ -3,7 +3,8 @@
 use std::fs;
 
 use super::*;
-use crate::analysis::{ResultSet, RunSet, rates_in};
+use crate::analysis::{ResultSet, RunSet};
+use crate::files::ownership::rates_in;
 
 /// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run
 /// after `seconds`.

@@ -120,7 +120,7 @@ async fn sweep<Play: Future<Output = ()> + Send + 'static>(
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
     assert_eq!(Arc::strong_count(&memory.topics), 1, "roles are left");
     assert_eq!(
-        crate::analysis::rates_in(directory.path()).len(),
+        crate::files::ownership::rates_in(directory.path()).len(),
         steps.len()
     );
     (steps, error)

@@ -9,6 +9,7 @@ use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::files::PartialFile;
+use crate::files::ownership::REPORT;
 use crate::output::{markdown, page, short_answer};
 use crate::terminal::console::{eprint_warning, print_styled, print_verbatim};
 
@@ -58,7 +59,7 @@ fn report(args: Args, downloads: &Downloads) -> Result<Exit, Failure> {
             None => print_verbatim(text.trim_end()),
         }
     } else {
-        let output = args.output.unwrap_or_else(|| page::FILE.into());
+        let output = args.output.unwrap_or_else(|| REPORT.into());
         let extension = output.extension().unwrap_or_default().to_ascii_lowercase();
         let text = match extension.to_str() {
             Some("md") => markdown::render_results(&results, &answer),

@@ -10,12 +10,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path as Key;
 
 use super::run::{RESULTS, Run, key_in, part_name, unwritable};
-use crate::analysis::Attempt;
-use crate::analysis::results::ownership::{RateFile, SUMMARY, is_ours};
 use crate::exit::Failure;
+use crate::files::ownership::{PICTURE, REPORT, RateFile, SEARCH, SUMMARY, is_ours};
 use crate::files::prepare_file;
 use crate::model::record::{CommandKind, Record, RunState};
-use crate::output::page;
 use s3mq_queue::storage::{Prefix, Store};
 
 /// How many files are transferred at once. Each transfer holds one part of its file in memory.
@@ -145,8 +143,7 @@ fn result_paths(root: &Path, record: &Record) -> Vec<PathBuf> {
     if !record.has_results() {
         return vec![root.join(record.file_name())];
     }
-    let mut paths =
-        Vec::from([Record::FILE, page::FILE, page::PICTURE_FILE].map(|name| root.join(name)));
+    let mut paths = Vec::from([Record::FILE, REPORT, PICTURE].map(|name| root.join(name)));
     if record.has_variants() {
         paths.push(root.join(SUMMARY));
     }
@@ -161,7 +158,7 @@ fn result_paths(root: &Path, record: &Record) -> Vec<PathBuf> {
         }
         paths.push(directory.join(SUMMARY));
         if record.command == CommandKind::Capacity {
-            paths.push(directory.join(Attempt::FILE));
+            paths.push(directory.join(SEARCH));
         }
     }
     paths

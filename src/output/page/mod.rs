@@ -41,16 +41,6 @@ use lead::LeadKind;
 
 pub(crate) use plan::PlanChart;
 
-/// The usual name of a report.
-pub(crate) const FILE: &str = "report.html";
-/// The report's file name if the bench finished no rate. The name differs from the usual name so
-/// that an earlier report isn't overwritten.
-pub(crate) const PARTIAL_FILE: &str = "report.partial.html";
-/// The name of the main chart's file, which stands beside the report.
-pub(crate) const PICTURE_FILE: &str = "latency.svg";
-/// The name of the main chart's file beside a [`PARTIAL_FILE`].
-pub(crate) const PARTIAL_PICTURE_FILE: &str = "latency.partial.svg";
-
 /// The content security policy. It lets the page load nothing from elsewhere, even if a store's
 /// `Server` header contains HTML.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use super::Experiment;
 use crate::analysis::RateResult;
-use crate::analysis::results::ownership::SUMMARY;
 use crate::analysis::results::rate_result::read_csv;
+use crate::files::ownership::SUMMARY;
 use crate::model::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
 use crate::model::units::Rate;
 use crate::model::variant::Variant;

@@ -2,12 +2,13 @@
 //! the directory as its `--output-dir`. The user may also name a part of such a directory, or a
 //! directory that groups several of them.
 
+use std::fs;
 use std::path::Path;
 
 use super::stored::StoredRecords;
 use super::{Experiment, guess, read_record};
-use crate::analysis::results::ownership::{places_of_sweeps, rates_in, why_no_results};
 use crate::analysis::{Conclusion, ReadError};
+use crate::files::ownership::{RateFile, places_of_sweeps, rates_in};
 use crate::model::record::{Ending, Record};
 
 /// Which figures a reader can use.
@@ -171,4 +172,17 @@ pub(super) fn notes_on_other_sweeps(directory: &Path, record: &Record) -> Vec<St
         }
     }
     notes
+}
+
+/// The error for a directory in which no results were found.
+fn why_no_results(directory: &Path) -> ReadError {
+    if let Err(error) = fs::read_dir(directory) {
+        return ReadError::unreadable(directory, error);
+    }
+    for file in RateFile::all_in(directory) {
+        if file.is_json && !file.is_partial {
+            return ReadError::ForeignFile(file.path);
+        }
+    }
+    ReadError::NoResults(directory.to_owned())
 }

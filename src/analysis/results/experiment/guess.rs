@@ -4,8 +4,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::results::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
 use crate::analysis::{Attempt, RateResult, ReadError};
+use crate::files::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
 use crate::model::record::{
     CommandKind, Ending, InvocationKey, Record, RunRecord, RunState, SweepRecord,
 };

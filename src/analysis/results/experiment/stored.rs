@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::path::{Component, Path};
 
 use super::guess;
-use crate::analysis::results::ownership::{Origin, places_of_sweeps};
 use crate::analysis::{Assertion, ReadError};
+use crate::files::ownership::{Origin, places_of_sweeps};
 use crate::input;
 use crate::model::record::{CommandKind, Record};
 

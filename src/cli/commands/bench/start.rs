@@ -8,7 +8,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::SetupArgs;
 use super::setup::{Setup, VariantSetup};
-use crate::analysis::results::ownership::next_invocation;
 use crate::bench::sweep::SweepOptions;
 use crate::bench::{BenchError, Config, Console, Recorder, Session};
 use crate::cli::VERSION;
@@ -18,6 +17,7 @@ use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::secrets::redact_message;
 use crate::cli::storage::connect;
 use crate::exit::Failure;
+use crate::files::ownership::next_invocation;
 use crate::files::{lock_directory, prepare_directory};
 use crate::launch::Launcher;
 use crate::launch::fleet::Leader;

@@ -40,7 +40,7 @@ fn hello(name: impl ToString, only: Option<Side>) -> Registration {
 async fn stored_rates(run: &Run) -> usize {
     let directory = tempfile::tempdir().unwrap();
     fetch(run, directory.path()).await.unwrap();
-    crate::analysis::rates_in(directory.path()).len()
+    crate::files::ownership::rates_in(directory.path()).len()
 }
 
 #[s3mq_testkit::test]

@@ -51,7 +51,7 @@ impl Chart {
         }
 
         let height = (sheet.bottom + 20.0).ceil();
-        // `analysis::results::ownership` recognises the file by its class.
+        // `files::ownership` recognises the file by its class.
         let svg = html! {
             svg.s3mq-chart xmlns="http://www.w3.org/2000/svg" width=(WIDTH) height=(height)
                 viewBox={ "0 0 " (WIDTH) " " (height) } role="img" font-family=(FONTS)

@@ -11,7 +11,6 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use crate::analysis::ReadError;
 use crate::input::{self, PayloadFormat};
 use crate::model::record::Record;
 use crate::model::result::FORMAT_FIELD;
@@ -21,6 +20,17 @@ pub(crate) use origin::{Origin, next_invocation};
 
 /// The file that has a row for each finished run.
 pub(crate) const SUMMARY: &str = "summary.csv";
+/// The file that has a row for each run of a search.
+pub(crate) const SEARCH: &str = "search.csv";
+/// The usual name of a report.
+pub(crate) const REPORT: &str = "report.html";
+/// The report's file name if the bench finished no rate. The name differs from the usual name so
+/// that an earlier report isn't overwritten.
+pub(crate) const PARTIAL_REPORT: &str = "report.partial.html";
+/// The name of the main chart's file, which stands beside the report.
+pub(crate) const PICTURE: &str = "latency.svg";
+/// The name of the main chart's file beside a [`PARTIAL_REPORT`].
+pub(crate) const PARTIAL_PICTURE: &str = "latency.partial.svg";
 
 /// The endings of a rate's files, each with its signature: a text that every release has written
 /// near the file's start.
@@ -35,11 +45,11 @@ const RATE_FILES: [(&str, &str); 5] = [
 const OTHER_FILES: [(&str, &str); 7] = [
     (Record::FILE, "\"record_version\""),
     (SUMMARY, "rate,verdict,harness_bound,"),
-    ("search.csv", "rate,seconds,verdict,"),
-    ("report.html", "<title>s3mq: "),
-    ("report.partial.html", "<title>s3mq: "),
-    ("latency.svg", "<svg class=\"s3mq-chart\""),
-    ("latency.partial.svg", "<svg class=\"s3mq-chart\""),
+    (SEARCH, "rate,seconds,verdict,"),
+    (REPORT, "<title>s3mq: "),
+    (PARTIAL_REPORT, "<title>s3mq: "),
+    (PICTURE, "<svg class=\"s3mq-chart\""),
+    (PARTIAL_PICTURE, "<svg class=\"s3mq-chart\""),
 ];
 /// How much of a file's start is searched for its signature.
 const HEAD_BYTES: u64 = 1_024;
@@ -177,17 +187,4 @@ pub(crate) fn rates_in(directory: &Path) -> Vec<Rate> {
         .filter(RateFile::is_result)
         .map(|file| file.rate)
         .collect()
-}
-
-/// The error for a directory in which no results were found.
-pub(crate) fn why_no_results(directory: &Path) -> ReadError {
-    if let Err(error) = fs::read_dir(directory) {
-        return ReadError::unreadable(directory, error);
-    }
-    for file in RateFile::all_in(directory) {
-        if file.is_json && !file.is_partial {
-            return ReadError::ForeignFile(file.path);
-        }
-    }
-    ReadError::NoResults(directory.to_owned())
 }
