@@ -6,8 +6,6 @@ mod answer;
 mod judge;
 pub(crate) mod results;
 
-#[cfg(test)]
-pub(crate) use answer::Sentences;
 pub(crate) use answer::aging::aging_clause;
 pub(crate) use answer::example_programs::ExamplePrograms;
 pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency};
@@ -15,23 +13,16 @@ pub(crate) use answer::notes::notes;
 pub(crate) use answer::{
     Answer, Content, Detail, PlanAnswer, PlannedRate, Table, Tone, cost_basis,
 };
-pub(crate) use judge::assertion::{
-    Assertion, misleading_pass, objective_in_words, parse_objective,
-};
-pub(crate) use judge::assessment::{
-    Assessment, Check, Decision, OpenReason, RunVerdict, failed_assertions, reasons,
-};
+pub(crate) use judge::assertion::{Assertion, objective_in_words, parse_objective};
+pub(crate) use judge::assessment::{Assessment, Decision, RunVerdict, failed_assertions, reasons};
 pub(crate) use judge::catch_up::CatchUp;
 pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
-pub(crate) use judge::conclusion::Conclusion;
-pub(crate) use judge::gates::GateCheck;
 pub(crate) use judge::machine::machine_limits;
 pub(crate) use judge::result_set::{Kind, ResultSet};
 pub(crate) use judge::search::{Attempt, Found, Search};
 pub(crate) use results::context::{RunContext, interval_name};
-pub(crate) use results::experiment::{Experiment, Figures, Finder, Unfinished, read_record};
+pub(crate) use results::experiment::{Experiment, Figures, Finder, read_record};
 pub(crate) use results::naming::MAX_NAME_CHARS;
 pub(crate) use results::rate_result::{Interval, RateResult};
 pub(crate) use results::read_error::ReadError;
-pub(crate) use results::settings::{MissingFields, Settings};
 pub(crate) use results::sweep::Sweep;

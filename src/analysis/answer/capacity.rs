@@ -5,7 +5,10 @@ use super::caveat::Caveat;
 use super::explain::Focus;
 use super::findings::Findings;
 use super::wording::is_or_may_be;
-use crate::analysis::{Decision, Found, RunContext, Sweep};
+use crate::analysis::judge::assessment::Decision;
+use crate::analysis::judge::search::Found;
+use crate::analysis::results::context::RunContext;
+use crate::analysis::results::sweep::Sweep;
 use crate::model::result::StepReport;
 
 impl Body {

@@ -4,9 +4,9 @@ use super::Body;
 use super::caveat::Caveat;
 use super::findings::Findings;
 use super::wording::{is_or_may_be, listed, sentence};
-use crate::analysis::judge::conclusion::Statement;
-use crate::analysis::results::experiment::LostRun;
-use crate::analysis::{Conclusion, GateCheck, Unfinished};
+use crate::analysis::judge::conclusion::{Conclusion, Statement};
+use crate::analysis::judge::gates::GateCheck;
+use crate::analysis::results::experiment::{LostRun, Unfinished};
 use crate::model::record::BaselineRecord;
 
 const MAX_SENTENCES: usize = 2;

@@ -1,8 +1,8 @@
 //! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
 
-use crate::analysis::RunContext;
 use crate::analysis::judge::assessment::percentile_doubt;
 use crate::analysis::judge::figure::{Figure, Unit};
+use crate::analysis::results::context::RunContext;
 use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
 use crate::model::amounts::latency;

@@ -34,18 +34,21 @@ mod variants;
 mod verdict;
 mod wording;
 
+use crate::analysis::answer::example_programs::ExamplePrograms;
+use crate::analysis::judge::assessment::Decision;
 use crate::analysis::judge::lead::{Lead, Theme};
+use crate::analysis::judge::result_set::{Kind, ResultSet};
+use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::sweep::Sweep;
 use crate::analysis::results::workload::Workload;
-use crate::analysis::{Decision, ExamplePrograms, Kind, ReadError, ResultSet, Sweep};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
 use explain::Focus;
-use findings::{Costs, Findings};
+use findings::{Costs, Findings, Sentences};
 use headline::Headline;
 use wording::{mark, sentence};
 
 pub(crate) use figures::KeyFigure;
-pub(crate) use findings::Sentences;
 pub(crate) use money::basis::cost_basis;
 pub(crate) use plan::{PlanAnswer, PlannedRate};
 pub(crate) use table::{Content, Detail, Table};

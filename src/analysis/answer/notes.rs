@@ -2,7 +2,7 @@
 
 use s3mq_queue::WaitReason;
 
-use crate::analysis::reasons;
+use crate::analysis::judge::assessment::reasons;
 use crate::model::amounts::latency;
 use crate::model::events::ConsumerSummary;
 use crate::model::hosts::delaying_pause_seconds;

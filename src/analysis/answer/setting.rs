@@ -5,8 +5,9 @@ use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_c
 use super::finding_list::FindingList;
 use super::headline::caption_clauses;
 use super::wording::{place_and_duration, sentence};
+use crate::analysis::judge::result_set::ResultSet;
+use crate::analysis::results::sweep::Sweep;
 use crate::analysis::results::workload::Workload;
-use crate::analysis::{ResultSet, Sweep};
 use crate::model::amounts::counted;
 use crate::model::result::RunInfo;
 

@@ -8,10 +8,12 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, maybe, place_and_duration, verb};
 use super::{Body, KeyFigure, Table, Tone};
+use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::compare::Comparison;
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Lead;
-use crate::analysis::{Comparison, Decision, OpenReason, Sweep};
+use crate::analysis::results::sweep::Sweep;
 use crate::model::units::Rate;
 
 impl Body {

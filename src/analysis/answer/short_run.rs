@@ -1,8 +1,8 @@
 //! Puts the doubts that a longer run would remove into one sentence.
 
 use crate::analysis::answer::marks::range;
-use crate::analysis::judge::assessment::Doubt;
-use crate::analysis::{Decision, RunContext};
+use crate::analysis::judge::assessment::{Decision, Doubt};
+use crate::analysis::results::context::RunContext;
 use crate::cost::CostDoubt;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};

@@ -2,9 +2,12 @@
 
 use super::Tone;
 use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
+use crate::analysis::judge::catch_up::CatchUp;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Theme;
-use crate::analysis::{CatchUp, Kind, ResultSet, RunContext, Sweep};
+use crate::analysis::judge::result_set::{Kind, ResultSet};
+use crate::analysis::results::context::RunContext;
+use crate::analysis::results::sweep::Sweep;
 use crate::cost::{MonthlyCost, Stored};
 use crate::measure::Percentiles;
 use crate::model::amounts::{latency, three_digits};

@@ -2,8 +2,8 @@
 
 use strum::IntoStaticStr;
 
+use crate::analysis::judge::assessment::{Decision, RunVerdict};
 use crate::analysis::judge::compare::Finding;
-use crate::analysis::{Decision, RunVerdict};
 use crate::model::result::StepReport;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]

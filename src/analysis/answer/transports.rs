@@ -4,7 +4,8 @@ use super::explain::Focus;
 use super::findings::Findings;
 use super::wording::{place_and_duration, verb};
 use super::{Body, KeyFigure, NO_OBJECTIVE};
-use crate::analysis::{Decision, RunVerdict, Sweep};
+use crate::analysis::judge::assessment::{Decision, RunVerdict};
+use crate::analysis::results::sweep::Sweep;
 
 impl Body {
     /// The store's answer, extended with Kafka's results at the same rate.
@@ -123,8 +124,10 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::answer::Answer;
+    use crate::analysis::judge::result_set::Kind;
     use crate::analysis::judge::search::{AtLeast, Found};
-    use crate::analysis::{Answer, Kind, RunContext};
+    use crate::analysis::results::context::RunContext;
     use crate::cost::KafkaSide;
     use crate::fixtures::{answer_of, costing, nothing_measured, paused, sweep_of};
     use crate::model::result::{Outcome, StepReport, TransportKind};

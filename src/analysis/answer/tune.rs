@@ -6,10 +6,10 @@ use super::finding_list::Subject;
 use super::findings::Findings;
 use super::wording::maybe;
 use super::{Body, NO_OBJECTIVE};
-use crate::analysis::Sweep;
 use crate::analysis::answer::notes::obstacles;
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::difference::{faster_and_cheaper_than, intervals_overlap};
+use crate::analysis::results::sweep::Sweep;
 use crate::cost::Change;
 use crate::model::config::CommitInterval;
 

@@ -1,7 +1,9 @@
 //! Puts the outcome of a sweep or a rate into words. Each text is a clause for a headline.
 
 use super::wording::verb;
-use crate::analysis::{Decision, RunContext, RunVerdict, Sweep};
+use crate::analysis::judge::assessment::{Decision, RunVerdict};
+use crate::analysis::results::context::RunContext;
+use crate::analysis::results::sweep::Sweep;
 use crate::model::result::{Outcome, StepReport};
 
 pub(super) const SLOW_HANDLERS: &str = "the consumers' handlers are too slow for";

@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::analysis::judge::assessment::reasons;
 use crate::analysis::judge::figure::{Figure, SENT_NOT_CARRIED, Unit};
-use crate::analysis::reasons;
 use crate::cost::{LatencyLimit, MonthlyCost};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::amounts::latency;
@@ -589,7 +589,7 @@ pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::failed_assertions;
+    use crate::analysis::judge::assessment::failed_assertions;
     use crate::fixtures::nothing_measured;
     use crate::measure::Latencies;
 

@@ -8,8 +8,10 @@ use std::path::PathBuf;
 use super::contest::Contest;
 use super::gates::GateCheck;
 use super::lead::{Lead, Theme};
-use crate::analysis::results::experiment::LostRun;
-use crate::analysis::{Decision, Experiment, Kind, OpenReason, Sweep, Unfinished};
+use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::result_set::Kind;
+use crate::analysis::results::experiment::{Experiment, LostRun, Unfinished};
+use crate::analysis::results::sweep::Sweep;
 use crate::model::record::BaselineRecord;
 use crate::model::variant::Variant;
 

@@ -1,9 +1,10 @@
 //! Applies the model of `cost` to results: the comparison with Kafka, and the changes that would
 //! save money.
 
-use crate::analysis::results::context::KafkaRun;
+use crate::analysis::judge::assessment::Assessment;
+use crate::analysis::results::context::{KafkaRun, RunContext};
 use crate::analysis::results::settings::is_same_workload;
-use crate::analysis::{Assessment, RunContext, Sweep};
+use crate::analysis::results::sweep::Sweep;
 use crate::cost::{CostComparison, KafkaCost, KafkaSide, PricedTraffic, Saving};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;

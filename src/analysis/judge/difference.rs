@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::figure::Figure;
-use crate::analysis::Sweep;
+use crate::analysis::results::sweep::Sweep;
 use crate::cost::{MonthlyCost, expense};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;

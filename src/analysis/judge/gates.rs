@@ -3,7 +3,10 @@
 use super::compare::fail_on_message;
 use super::contest::Contest;
 use super::variants::one_sweep_for_each;
-use crate::analysis::{Check, Conclusion, Decision, Experiment, misleading_pass};
+use crate::analysis::judge::assertion::misleading_pass;
+use crate::analysis::judge::assessment::{Check, Decision};
+use crate::analysis::judge::conclusion::Conclusion;
+use crate::analysis::results::experiment::Experiment;
 use crate::exit::{Exit, Failure};
 use crate::model::groups::loss_cause;
 use crate::model::record::{CommandKind, SweepRecord};

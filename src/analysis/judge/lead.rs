@@ -2,7 +2,11 @@
 
 use super::contest::{Contest, by_workload};
 use super::variants::{badness, keep_worse};
-use crate::analysis::{Comparison, Decision, Found, Kind, OpenReason, Sweep};
+use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::compare::Comparison;
+use crate::analysis::judge::result_set::Kind;
+use crate::analysis::judge::search::Found;
+use crate::analysis::results::sweep::Sweep;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 

@@ -5,15 +5,18 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use crate::analysis::judge::assertion::Assertion;
+use crate::analysis::judge::compare::{Comparison, RunSet};
+use crate::analysis::judge::conclusion::Conclusion;
 use crate::analysis::judge::costs::pair_with_kafka;
 use crate::analysis::judge::currency;
+use crate::analysis::judge::search::Found;
 use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each};
+use crate::analysis::results::experiment::{Experiment, Figures, Finder};
 use crate::analysis::results::naming::name_by_settings;
+use crate::analysis::results::read_error::ReadError;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
-use crate::analysis::results::sweep::span_variants;
-use crate::analysis::{
-    Assertion, Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet, Sweep,
-};
+use crate::analysis::results::sweep::{Sweep, span_variants};
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
 

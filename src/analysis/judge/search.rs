@@ -13,8 +13,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::analysis::results::context::RunContext;
 use crate::analysis::results::rate_result::read_csv;
-use crate::analysis::{ReadError, RunContext};
+use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{SEARCH, is_ours};
 use crate::model::amounts::significant;
 use crate::model::result::StepReport;

@@ -1,6 +1,7 @@
 //! Tells up to which rate a sweep passes. A rate passes if it is sustained and meets the objective.
 
-use crate::analysis::{Decision, OpenReason, Sweep};
+use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::results::sweep::Sweep;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 

@@ -1,7 +1,7 @@
 //! Reads the records and the results of commands.
 
 pub(super) mod context;
-pub(super) mod experiment;
+pub(crate) mod experiment;
 pub(super) mod naming;
 pub(super) mod rate_result;
 pub(super) mod read_error;

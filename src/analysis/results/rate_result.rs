@@ -6,9 +6,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::analysis::results::settings::{differing_settings, quoted_name, refit_note};
+use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::settings::{
+    MissingFields, Settings, differing_settings, quoted_name, refit_note,
+};
 use crate::analysis::results::upgrade::upgrade;
-use crate::analysis::{MissingFields, ReadError, Settings};
 use crate::cost::add_unmeasured_costs;
 use crate::files::ownership::{Origin, RateFile};
 use crate::input;

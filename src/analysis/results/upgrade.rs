@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::analysis::MissingFields;
+use crate::analysis::results::settings::MissingFields;
 use crate::model::result::{FORMAT_FIELD, FormatError, readable_format};
 use crate::model::store::{BucketType, StoreKind, StoreTraits};
 use crate::model::variant::VariedOption;

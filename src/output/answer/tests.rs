@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::analysis::{
-    Comparison, Found, Kind, RateResult, ResultSet, RunSet, Sentences, Sweep, Unfinished,
-};
+use crate::analysis::results::experiment::Unfinished;
+use crate::analysis::{Comparison, Found, Kind, RateResult, ResultSet, RunSet, Sweep};
 use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::fixtures::uncertain_fleet;
 use crate::measure::Stage;
@@ -395,15 +394,15 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
             .answer()
             .unwrap();
 
-        let Sentences {
-            remarks,
-            report_only,
-            ..
-        } = answer.sentences();
+        let sentences = answer.sentences();
         let blame = "fetching the data file takes 900 ms";
-        assert_eq!(remarks.concat().contains(blame), !is_overloaded, "{answer}");
         assert_eq!(
-            report_only.concat().contains(blame),
+            sentences.remarks.concat().contains(blame),
+            !is_overloaded,
+            "{answer}"
+        );
+        assert_eq!(
+            sentences.report_only.concat().contains(blame),
             is_overloaded,
             "{answer}"
         );

@@ -95,7 +95,8 @@ fn a_rate_that_is_not_sustained_has_a_cross_and_no_figure() {
 #[test]
 fn a_picture_says_what_makes_its_figures_doubtful() {
     let mut results = reference(".");
-    results.conclusion.unfinished = Some(crate::analysis::Unfinished::Interrupted);
+    results.conclusion.unfinished =
+        Some(crate::analysis::results::experiment::Unfinished::Interrupted);
     let rates = &mut results.sweeps[0].rates;
     rates[0].result.tentative = true;
     rates[0].run.build_profile = "debug".to_owned();

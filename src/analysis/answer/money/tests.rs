@@ -1,7 +1,7 @@
 //! What the answer of a bench says about money.
 
 use super::*;
-use crate::analysis::Answer;
+use crate::analysis::answer::Answer;
 use crate::fixtures::costing;
 use crate::model::config::CommitInterval;
 use crate::model::events::Discovery;
@@ -28,7 +28,7 @@ fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
     assert!(!unasked.to_string().contains("Kafka"), "{unasked}");
     assert_eq!(
         unasked.tone(),
-        Some(crate::analysis::Tone::Good),
+        Some(crate::analysis::answer::Tone::Good),
         "{unasked}"
     );
 

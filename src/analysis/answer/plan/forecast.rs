@@ -1,6 +1,7 @@
 //! What a plan can tell about the objective before anything is measured.
 
-use crate::analysis::{Assertion, Decision};
+use crate::analysis::judge::assertion::Assertion;
+use crate::analysis::judge::assessment::Decision;
 use crate::cost::plan::{Plan, RatePlan};
 
 /// Whether a plan can meet a limit. The variants are ordered from the worst news to the best.

@@ -2,8 +2,8 @@
 
 use super::forecast::Forecast;
 use super::{PlanAnswer, PlannedRate};
-use crate::analysis::Decision;
 use crate::analysis::answer::wording::{opening, sentence};
+use crate::analysis::judge::assessment::Decision;
 use crate::cost::{Cheaper, KafkaCost};
 use crate::model::amounts::{dollars, dollars_between};
 use crate::model::store::StoreKind;

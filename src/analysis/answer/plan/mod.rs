@@ -11,7 +11,8 @@ mod tables;
 use self::forecast::Forecast;
 use super::wording::mark;
 use super::{Table, Tone};
-use crate::analysis::{Assertion, Decision};
+use crate::analysis::judge::assertion::Assertion;
+use crate::analysis::judge::assessment::Decision;
 use crate::cost::plan::Plan;
 use crate::model::variant::CLIENT;
 

@@ -2,10 +2,11 @@
 
 use crate::analysis::answer::verdict::SLOW_HANDLERS;
 use crate::analysis::answer::wording::{is_or_may_be, listed, maybe, verb};
+use crate::analysis::judge::assessment::{Decision, RunVerdict};
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
-use crate::analysis::{Decision, RunVerdict, Sweep};
+use crate::analysis::results::sweep::Sweep;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{CLIENT, COMMIT_INTERVAL, TRANSPORT, distinct};

@@ -8,8 +8,8 @@ use super::finding_list::Subject;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
-use crate::analysis::Sweep;
 use crate::analysis::judge::contest::Contest;
+use crate::analysis::results::sweep::Sweep;
 
 /// With more variants, only the chosen one has key figures. The tables have all variants.
 const MAX_VARIANTS_WITH_FIGURES: usize = 2;
@@ -98,7 +98,9 @@ impl Body {
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::{Answer, Kind, RunContext};
+    use crate::analysis::answer::Answer;
+    use crate::analysis::judge::result_set::Kind;
+    use crate::analysis::results::context::RunContext;
     use crate::fixtures::{answer_of, costing, sweep_of};
     use crate::model::result::{Outcome, StepReport};
     use crate::model::units::Rate;

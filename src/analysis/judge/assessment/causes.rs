@@ -1,6 +1,7 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
-use crate::analysis::{Assertion, machine_limits};
+use crate::analysis::judge::assertion::Assertion;
+use crate::analysis::judge::machine::machine_limits;
 use crate::measure::{Stage, StageSummary};
 use crate::model::amounts::{latency, measured_rate};
 use crate::model::cause::{Cause, MachineSign};

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use strum::Display;
 
-use crate::analysis::OpenReason;
+use crate::analysis::judge::assessment::OpenReason;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::cost::COMMIT_TOLERANCE;

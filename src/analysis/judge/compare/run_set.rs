@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 
 use super::point::{is_run_of, variants_beside};
 use super::{Point, is_mixed};
-use crate::analysis::results::settings::{differing_settings, display_name, refit_note};
-use crate::analysis::{
-    Conclusion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Unfinished,
-};
+use crate::analysis::judge::conclusion::Conclusion;
+use crate::analysis::results::experiment::{Experiment, Figures, Finder, Unfinished};
+use crate::analysis::results::rate_result::RateResult;
+use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::settings::{Settings, differing_settings, display_name, refit_note};
+use crate::analysis::results::sweep::Sweep;
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{Variant, distinct};

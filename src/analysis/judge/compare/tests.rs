@@ -9,7 +9,8 @@ use rand::{Rng, SeedableRng};
 use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
-use crate::analysis::{Assessment, RateResult, failed_assertions};
+use crate::analysis::judge::assessment::{Assessment, failed_assertions};
+use crate::analysis::results::rate_result::RateResult;
 use crate::fixtures::{costing, paused, uncertain_fleet};
 use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;

@@ -6,8 +6,7 @@ use std::fmt;
 use std::path::Path;
 
 use super::Experiment;
-use crate::analysis::RateResult;
-use crate::analysis::results::rate_result::read_csv;
+use crate::analysis::results::rate_result::{RateResult, read_csv};
 use crate::files::ownership::SUMMARY;
 use crate::model::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
 use crate::model::units::Rate;

@@ -7,7 +7,8 @@ use std::path::Path;
 
 use super::stored::StoredRecords;
 use super::{Experiment, guess, read_record};
-use crate::analysis::{Conclusion, ReadError};
+use crate::analysis::judge::conclusion::Conclusion;
+use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{RateFile, places_of_sweeps, rates_in};
 use crate::model::record::{Ending, Record};
 

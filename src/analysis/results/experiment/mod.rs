@@ -11,7 +11,9 @@ mod stored;
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::{RateResult, ReadError, Sweep};
+use crate::analysis::results::rate_result::RateResult;
+use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::sweep::Sweep;
 use crate::model::record::{Record, SweepRecord};
 
 pub(crate) use completion::{LostRun, Unfinished};

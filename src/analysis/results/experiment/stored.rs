@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::path::{Component, Path};
 
 use super::guess;
-use crate::analysis::{Assertion, ReadError};
+use crate::analysis::judge::assertion::Assertion;
+use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{Origin, places_of_sweeps};
 use crate::input;
 use crate::model::record::{CommandKind, Record};
