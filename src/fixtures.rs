@@ -176,7 +176,7 @@ pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> 
     let objective = RunContext::new(info).objective;
     let limits: Vec<_> = objective
         .iter()
-        .filter_map(crate::analysis::Assertion::latency_limit)
+        .filter_map(crate::model::assertion::Assertion::latency_limit)
         .collect();
     Plan::new(info, records, &[rate], &limits)
         .unwrap()

@@ -13,7 +13,7 @@ pub(crate) use answer::notes::notes;
 pub(crate) use answer::{
     Answer, Content, Detail, PlanAnswer, PlannedRate, Table, Tone, cost_basis,
 };
-pub(crate) use judge::assertion::{Assertion, objective_in_words, parse_objective};
+pub(crate) use judge::assertion::objective_in_words;
 pub(crate) use judge::assessment::{Assessment, Decision, RunVerdict, failed_assertions, reasons};
 pub(crate) use judge::catch_up::CatchUp;
 pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};

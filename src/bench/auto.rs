@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::analysis::Assertion;
 use crate::cost::FILES_FOR_A_BILL;
 use crate::measure::{Sections, Trend};
+use crate::model::assertion::Assertion;
 use crate::model::units::Rate;
 
 /// The time of the first check, in seconds after the start.

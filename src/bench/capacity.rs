@@ -6,12 +6,11 @@ use tokio::time::Instant;
 
 use super::earlier::{check_sweep, refuse_foreign};
 use super::{BenchError, Config, Session, duration};
-use crate::analysis::{
-    Assertion, Assessment, Attempt, Found, RunContext, Search, objective_in_words,
-};
+use crate::analysis::{Assessment, Attempt, Found, RunContext, Search, objective_in_words};
 use crate::exit::Failure;
 use crate::files::PartialFile;
 use crate::files::ownership::SEARCH;
+use crate::model::assertion::Assertion;
 use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Rate, Seconds};

@@ -1,9 +1,9 @@
 //! How long a rate has to run to have enough messages. Each producer must send at least one
 //! message, and ten messages must lie beyond each percentile of the objective.
 
-use crate::analysis::Assertion;
 use crate::exit::Failure;
 use crate::measure::{is_supported, values_to_support};
+use crate::model::assertion::Assertion;
 use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
 

@@ -2,12 +2,14 @@
 //! results. Each of these has a single type, which is used both to write and to read it.
 
 pub(crate) mod amounts;
+pub(crate) mod assertion;
 pub(crate) mod bandwidth;
 pub(crate) mod cause;
 pub(crate) mod client;
 pub(crate) mod config;
 pub(crate) mod cost;
 pub(crate) mod events;
+pub(crate) mod figure;
 pub(crate) mod fleet;
 pub(crate) mod groups;
 pub(crate) mod hosts;

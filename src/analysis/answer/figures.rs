@@ -7,10 +7,10 @@ use super::money::basis::{storage_in_words, storage_of_run};
 use super::money::clusters;
 use crate::analysis::answer::marks::{interval, marked_latency, marked_requests};
 use crate::analysis::judge::catch_up::CatchUp;
-use crate::analysis::judge::figure::Figure;
 use crate::analysis::results::context::RunContext;
 use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic, counted_requests_usd, minimum_usd};
 use crate::model::amounts::{dollars, latency};
+use crate::model::figure::Figure;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 

@@ -1,11 +1,11 @@
 //! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
 
 use crate::analysis::judge::assessment::percentile_doubt;
-use crate::analysis::judge::figure::{Figure, Unit};
 use crate::analysis::results::context::RunContext;
 use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
 use crate::model::amounts::latency;
+use crate::model::figure::{Figure, Unit};
 use crate::model::result::StepReport;
 
 /// Returns the prefix `~` if a latency percentile is unreliable, or if the measuring machine may

@@ -11,9 +11,9 @@ use super::{Body, KeyFigure, Table, Tone};
 use crate::analysis::judge::assessment::{Decision, OpenReason};
 use crate::analysis::judge::compare::Comparison;
 use crate::analysis::judge::difference::Difference;
-use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Lead;
 use crate::analysis::results::sweep::Sweep;
+use crate::model::figure::Figure;
 use crate::model::units::Rate;
 
 impl Body {

@@ -3,7 +3,6 @@
 use super::Tone;
 use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
 use crate::analysis::judge::catch_up::CatchUp;
-use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Theme;
 use crate::analysis::judge::result_set::{Kind, ResultSet};
 use crate::analysis::results::context::RunContext;
@@ -11,6 +10,7 @@ use crate::analysis::results::sweep::Sweep;
 use crate::cost::{MonthlyCost, Stored};
 use crate::measure::Percentiles;
 use crate::model::amounts::{latency, three_digits};
+use crate::model::figure::Figure;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{

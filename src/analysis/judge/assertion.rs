@@ -1,15 +1,14 @@
-//! Assertions about the figures of a rate: `p99<1s`, `lost=0`, and for a single rate
-//! `10k:p99<250ms`.
+//! Decides whether a run meets an assertion, and how surely.
 
-use std::fmt;
-use std::str::FromStr;
 use std::time::Duration;
 
 use crate::analysis::judge::assessment::reasons;
-use crate::analysis::judge::figure::{Figure, SENT_NOT_CARRIED, Unit};
+use crate::analysis::judge::figure::SENT_NOT_CARRIED;
 use crate::cost::{LatencyLimit, MonthlyCost};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::amounts::latency;
+use crate::model::assertion::{Assertion, Condition, FigureLimit, Relation};
+use crate::model::figure::{Figure, Unit};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -26,60 +25,6 @@ pub(crate) enum NotMeasured {
         chosen: Percentiles,
         percentile: f64,
     },
-}
-
-/// A condition for all rates, or for a single rate.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Assertion {
-    /// The rate to which the condition applies; `None` for all rates.
-    rate: Option<Rate>,
-    condition: Condition,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-enum Condition {
-    /// The rate's verdict must be `sustained`.
-    Sustained,
-    Limit(FigureLimit),
-}
-
-/// A limit on a figure, such as `p99<1s`.
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct FigureLimit {
-    figure: Figure,
-    relation: Relation,
-    /// The value with which the figure is compared, in the figure's unit.
-    threshold: f64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Relation {
-    Below,
-    AtMost,
-    Above,
-    AtLeast,
-    Equal,
-}
-
-impl Relation {
-    /// Longer signs come first, so that `<=` isn't parsed as `<`.
-    const ALL: [Self; 5] = [
-        Self::AtMost,
-        Self::AtLeast,
-        Self::Below,
-        Self::Above,
-        Self::Equal,
-    ];
-
-    fn sign(self) -> &'static str {
-        match self {
-            Self::Below => "<",
-            Self::AtMost => "<=",
-            Self::Above => ">",
-            Self::AtLeast => ">=",
-            Self::Equal => "=",
-        }
-    }
 }
 
 impl FigureLimit {
@@ -203,81 +148,6 @@ fn why_not_sustained(step: &StepReport) -> Option<String> {
     }
     let reason = reasons(step).into_iter().next();
     Some(reason.unwrap_or_else(|| "no reason is known".to_owned()))
-}
-
-impl FromStr for Condition {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if text.trim().eq_ignore_ascii_case("sustained") {
-            return Ok(Self::Sustained);
-        }
-
-        for relation in Relation::ALL {
-            let Some((figure, threshold)) = text.split_once(relation.sign()) else {
-                continue;
-            };
-            let figure = figure.trim().parse::<Figure>()?;
-            if relation == Relation::Equal && figure.unit() != Unit::Messages {
-                return Err(format!("{figure} is never exactly a value; use < or >"));
-            }
-            let threshold = figure.unit().parse(threshold.trim())?;
-            return Ok(Self::Limit(FigureLimit {
-                figure,
-                relation,
-                threshold,
-            }));
-        }
-
-        let expected = "must be a figure, a relation and a limit, such as p99<1s, lost=0 or \
-                        10k:p99<250ms; or sustained";
-        Err(expected.to_owned())
-    }
-}
-
-impl FromStr for Assertion {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once(':') {
-            Some((rate, condition)) => Ok(Self {
-                rate: Some(rate.trim().parse()?),
-                condition: condition.parse()?,
-            }),
-            None => Ok(Self {
-                rate: None,
-                condition: text.parse()?,
-            }),
-        }
-    }
-}
-
-/// Formats the assertion as results store it or, with `{:#}`, as people write it.
-impl fmt::Display for Assertion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Condition::Limit(limit) = self.condition else {
-            return f.write_str("sustained");
-        };
-        let unit = limit.figure.unit();
-        let threshold = if f.alternate() {
-            unit.show_limit(limit.threshold)
-        } else {
-            unit.show_exactly(limit.threshold)
-        };
-        write!(f, "{} {} {threshold}", limit.figure, limit.relation.sign())
-    }
-}
-
-/// Parses an assertion that applies to all rates.
-///
-/// # Errors
-/// When the text is no assertion, or is one for a single rate.
-pub(crate) fn parse_objective(text: &str) -> Result<Assertion, String> {
-    let assertion: Assertion = text.parse()?;
-    match assertion.rate {
-        Some(rate) => Err(format!("leave the rate out: `{rate}:` is for --assert")),
-        None => Ok(assertion),
-    }
 }
 
 impl Assertion {
@@ -443,14 +313,6 @@ impl Assertion {
             });
         }
         Ok(())
-    }
-
-    /// The assertion as text that can be parsed again.
-    pub(crate) fn to_text(&self) -> String {
-        match self.rate {
-            Some(rate) => format!("{rate}:{self}"),
-            None => self.to_string(),
-        }
     }
 
     /// Whether the commit interval alone takes up about all of the latency that the assertion

@@ -4,10 +4,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::analysis::judge::assertion::Assertion;
 use crate::analysis::judge::assessment::{Decision, OpenReason};
 use crate::analysis::results::sweep::Sweep;
 use crate::cost::{Expense, expense};
+use crate::model::assertion::Assertion;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{Variant, distinct};

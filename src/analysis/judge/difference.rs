@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::figure::Figure;
 use crate::analysis::results::sweep::Sweep;
 use crate::cost::{MonthlyCost, expense};
+use crate::model::figure::Figure;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 

@@ -1,8 +1,8 @@
 //! The objective of a run, as it applies to each rate.
 
-use crate::analysis::judge::assertion::Assertion;
 use crate::analysis::judge::assessment::Assessment;
 use crate::analysis::results::context::RunContext;
+use crate::model::assertion::Assertion;
 use crate::model::result::StepReport;
 use crate::model::units::Seconds;
 

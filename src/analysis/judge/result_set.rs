@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::analysis::judge::assertion::Assertion;
 use crate::analysis::judge::compare::{Comparison, RunSet};
 use crate::analysis::judge::conclusion::Conclusion;
 use crate::analysis::judge::costs::pair_with_kafka;
@@ -17,6 +16,7 @@ use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::read_error::ReadError;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
 use crate::analysis::results::sweep::{Sweep, span_variants};
+use crate::model::assertion::Assertion;
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
 

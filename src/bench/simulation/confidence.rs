@@ -13,9 +13,9 @@ use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use statrs::distribution::{ContinuousCDF, Normal};
 
-use crate::analysis::Assertion;
 use crate::bench::auto::StoppingRule;
 use crate::measure::{Bounds, CONFIDENCE, Commit, Latencies, Lateness, Pacing, Sections, Trend};
+use crate::model::assertion::Assertion;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::Rate;
 use crate::model::workload::{Arrival, Arrivals, Share};

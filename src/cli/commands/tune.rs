@@ -3,11 +3,12 @@
 use clap::Args as ClapArgs;
 
 use super::bench::{ObjectiveArgs, Purpose, RunFlags, RunLength, Setup, SetupArgs};
-use crate::analysis::{Assertion, RunContext, interval_name};
+use crate::analysis::{RunContext, interval_name};
 use crate::bench::{duration, tune};
 use crate::cli::declarations::declared;
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::exit::{Exit, Failure};
+use crate::model::assertion::Assertion;
 use crate::model::config::{CommitInterval, defaults};
 use crate::model::record::CommandKind;
 use crate::model::run::RunSettings;

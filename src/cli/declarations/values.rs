@@ -2,9 +2,10 @@
 
 use clap::ValueEnum;
 
-use crate::analysis::{Assertion, Limit};
+use crate::analysis::Limit;
 use crate::cli::commands::bench::{CommitIntervals, RunLength};
 use crate::cli::parsing::values::{parse_start, parse_switch};
+use crate::model::assertion::Assertion;
 use crate::model::config::{CommitInterval, PollPolicy};
 use s3mq_queue::StartAt;
 

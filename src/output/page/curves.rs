@@ -2,10 +2,11 @@
 
 use super::PageError;
 use super::chart::ConfidenceInterval;
-use crate::analysis::{Assertion, RateResult, Sweep};
+use crate::analysis::{RateResult, Sweep};
 use crate::files::latencies_of_log;
 use crate::input;
 use crate::measure::{Latencies, Percentiles};
+use crate::model::assertion::Assertion;
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 

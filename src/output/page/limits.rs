@@ -1,8 +1,9 @@
 //! The limits that are drawn across a chart: the objective, and the price of a broker.
 
 use super::chart::Limit;
-use crate::analysis::{Assertion, Sweep};
+use crate::analysis::Sweep;
 use crate::model::amounts::dollars;
+use crate::model::assertion::Assertion;
 use crate::model::units::Rate;
 
 /// The rates that a chart shows. A limit is drawn only if it applies to all of them.

@@ -11,9 +11,9 @@ mod tables;
 use self::forecast::Forecast;
 use super::wording::mark;
 use super::{Table, Tone};
-use crate::analysis::judge::assertion::Assertion;
 use crate::analysis::judge::assessment::Decision;
 use crate::cost::plan::Plan;
+use crate::model::assertion::Assertion;
 use crate::model::variant::CLIENT;
 
 pub(crate) use rate::PlannedRate;

@@ -1,9 +1,9 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
-use crate::analysis::judge::assertion::Assertion;
 use crate::analysis::judge::machine::machine_limits;
 use crate::measure::{Stage, StageSummary};
 use crate::model::amounts::{latency, measured_rate};
+use crate::model::assertion::Assertion;
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;

@@ -2,7 +2,7 @@
 
 use super::OpenReason;
 use super::causes::OtherLimit;
-use crate::analysis::judge::assertion::Assertion;
+use crate::model::assertion::Assertion;
 use crate::model::result::StepReport;
 
 /// Whether a condition holds, allowing for the uncertainty of the measurement.

@@ -7,7 +7,7 @@ mod doubt;
 mod verdict;
 
 use self::causes::{OtherLimit, causes, limiting_hash_share};
-use crate::analysis::judge::assertion::Assertion;
+use crate::model::assertion::Assertion;
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
 

@@ -6,9 +6,10 @@ use std::str::FromStr;
 
 use super::samples::{NotComparable, RateRuns, all_sustained, count_sustained};
 use super::{CompareError, Comparison, Finding, Point, RunSet, percent, ranks};
-use crate::analysis::judge::figure::{Figure, SENT_NOT_CARRIED, Unit};
+use crate::analysis::judge::figure::SENT_NOT_CARRIED;
 use crate::analysis::judge::welch::{LEVEL, MIN_RUNS, holm};
 use crate::measure::Percentiles;
+use crate::model::figure::{Figure, Unit};
 use crate::model::result::Outcome;
 
 impl Comparison {

@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 use strum::Display;
 
 use crate::analysis::judge::assessment::OpenReason;
-use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::cost::COMMIT_TOLERANCE;
 use crate::model::amounts::without_signed_zero;
+use crate::model::figure::Figure;
 use crate::model::record::{ComparedFigure, ComparisonRecord};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;

@@ -1,9 +1,10 @@
 //! The values that a comparison tests: one figure at one rate, in each run of both sets.
 
 use super::{Point, RunSet};
-use crate::analysis::judge::figure::{Figure, NoValue, Unit};
+use crate::analysis::judge::figure::NoValue;
 use crate::analysis::judge::welch::MIN_RUNS;
 use crate::cost::MonthlyCost;
+use crate::model::figure::{Figure, Unit};
 use crate::model::result::{Outcome, StepReport};
 
 /// Why a figure can't be compared at a rate.

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::path::{Component, Path};
 
 use super::guess;
-use crate::analysis::judge::assertion::Assertion;
 use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{Origin, places_of_sweeps};
 use crate::input;
+use crate::model::assertion::Assertion;
 use crate::model::record::{CommandKind, Record};
 
 /// A sweep lies at most this far below its record: in a repetition of a variant.

@@ -1,10 +1,10 @@
 //! The Kafka side of a bench: its settings, and the connection to its cluster.
 
 use super::setup::VariantSetup;
-use crate::analysis::Assertion;
 use crate::cli::declarations::declared;
 use crate::cost::batches_of_client;
 use crate::exit::Failure;
+use crate::model::assertion::Assertion;
 use crate::model::result::{RunInfo, TransportKind};
 use crate::transport::Transport;
 use crate::transport::kafka::Cluster;

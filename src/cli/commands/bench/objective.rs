@@ -3,9 +3,9 @@
 
 use clap::Args;
 
-use crate::analysis::{Assertion, parse_objective};
 use crate::bench::duration::check;
 use crate::exit::Failure;
+use crate::model::assertion::{Assertion, parse_objective};
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::terminal::console::eprint_warning;

@@ -6,13 +6,14 @@ use serde::Serialize;
 
 use super::Args;
 use super::setup::Setup;
-use crate::analysis::{Assertion, PlanAnswer, PlannedRate, RunContext};
+use crate::analysis::{PlanAnswer, PlannedRate, RunContext};
 use crate::bench::duration;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cost::Cheaper;
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::exit::{Exit, Failure};
 use crate::files::PartialFile;
+use crate::model::assertion::Assertion;
 use crate::model::kafka::Property;
 use crate::model::store::StoreKind;
 use crate::output::page::PlanChart;
