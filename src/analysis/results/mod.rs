@@ -1,5 +1,6 @@
 //! Reads the records and the results of commands.
 
+pub(super) mod attempt;
 pub(super) mod context;
 pub(crate) mod experiment;
 pub(super) mod naming;

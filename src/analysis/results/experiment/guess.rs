@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::judge::search::Attempt;
+use crate::analysis::results::attempt::Attempt;
 use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
