@@ -195,7 +195,7 @@ pub(crate) fn sweep_of<'a>(
         missing: Default::default(),
         file: Default::default(),
     });
-    let mut sweep = Sweep::new(rates.collect()).unwrap();
+    let mut sweep = Sweep::new(rates.collect());
     sweep.name = name.to_owned();
     sweep.context = context.clone();
     sweep

@@ -20,10 +20,10 @@ pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_mes
 pub(crate) use judge::machine::machine_limits;
 pub(crate) use judge::result_set::{Kind, ResultSet};
 pub(crate) use judge::search::{Found, Search};
+pub(crate) use judge::sweep::Sweep;
 pub(crate) use results::attempt::Attempt;
 pub(crate) use results::context::{RunContext, interval_name};
 pub(crate) use results::experiment::{Experiment, Figures, Finder, read_record};
 pub(crate) use results::naming::MAX_NAME_CHARS;
 pub(crate) use results::rate_result::{Interval, RateResult};
 pub(crate) use results::read_error::ReadError;
-pub(crate) use results::sweep::Sweep;

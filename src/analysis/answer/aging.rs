@@ -3,7 +3,7 @@
 
 use super::findings::Findings;
 use super::wording::sentence;
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::model::amounts::latency;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;

@@ -12,7 +12,7 @@ use crate::analysis::judge::assessment::{Decision, OpenReason};
 use crate::analysis::judge::compare::Comparison;
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::lead::Lead;
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::model::figure::Figure;
 use crate::model::units::Rate;
 

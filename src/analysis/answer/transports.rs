@@ -5,7 +5,7 @@ use super::findings::Findings;
 use super::wording::{place_and_duration, verb};
 use super::{Body, KeyFigure, NO_OBJECTIVE};
 use crate::analysis::judge::assessment::{Decision, RunVerdict};
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 
 impl Body {
     /// The store's answer, extended with Kafka's results at the same rate.

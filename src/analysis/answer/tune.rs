@@ -9,7 +9,7 @@ use super::{Body, NO_OBJECTIVE};
 use crate::analysis::answer::notes::obstacles;
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::difference::{faster_and_cheaper_than, intervals_overlap};
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::cost::Change;
 use crate::model::config::CommitInterval;
 

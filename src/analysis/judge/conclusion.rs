@@ -3,15 +3,18 @@
 //! The [`Lead`] says how the runs did. The records can make that worse, and never better. The mark
 //! comes from [`Conclusion::decision`], and the headline from [`Conclusion::statements`].
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::contest::Contest;
 use super::gates::GateCheck;
 use super::lead::{Lead, Theme};
 use crate::analysis::judge::assessment::{Decision, OpenReason};
 use crate::analysis::judge::result_set::Kind;
-use crate::analysis::results::experiment::{Experiment, LostRun, Unfinished};
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
+use crate::analysis::results::experiment::{
+    Experiment, Finder, LostRun, Unfinished, why_no_results,
+};
+use crate::analysis::results::read_error::ReadError;
 use crate::model::record::BaselineRecord;
 use crate::model::variant::Variant;
 
@@ -302,5 +305,22 @@ impl Conclusion {
             statements.push(Statement::ChecksStillPass);
         }
         statements
+    }
+}
+
+impl Finder {
+    /// Like [`Self::find`], but fails unless some experiment has figures.
+    pub(crate) fn require(&self, directory: &Path) -> Result<Vec<Experiment>, ReadError> {
+        let experiments = self.find(directory)?;
+        if self.has_figures(&experiments) {
+            return Ok(experiments);
+        }
+        match Conclusion::of_records(&experiments).explanation() {
+            Some(reason) => Err(ReadError::NoFinishedRun {
+                directory: directory.to_owned(),
+                reason,
+            }),
+            None => Err(why_no_results(directory)),
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::analysis::judge::assessment::{Decision, OpenReason};
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::cost::{Expense, expense};
 use crate::model::assertion::Assertion;
 use crate::model::result::{Outcome, StepReport};

@@ -2,9 +2,9 @@
 //! save money.
 
 use crate::analysis::judge::assessment::Assessment;
+use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::results::context::{KafkaRun, RunContext};
 use crate::analysis::results::settings::is_same_workload;
-use crate::analysis::results::sweep::Sweep;
 use crate::cost::{CostComparison, KafkaCost, KafkaSide, PricedTraffic, Saving};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::cost::{MonthlyCost, expense};
 use crate::model::figure::Figure;
 use crate::model::result::{Outcome, StepReport};

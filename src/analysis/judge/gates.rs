@@ -2,6 +2,7 @@
 
 use super::compare::fail_on_message;
 use super::contest::Contest;
+use super::sweep::Sweep;
 use super::variants::one_sweep_for_each;
 use crate::analysis::judge::assertion::misleading_pass;
 use crate::analysis::judge::assessment::{Check, Decision};
@@ -95,7 +96,7 @@ impl Experiment {
             },
             CommandKind::Capacity => {
                 let failed = self.gated().find(|planned| {
-                    self.sweep_of(planned)
+                    self.judged_sweep_of(planned)
                         .is_none_or(|sweep| sweep.capacity.is_none())
                 })?;
                 let directory = failed.path_in(&self.directory);
@@ -105,8 +106,8 @@ impl Experiment {
                 ))
             }
             CommandKind::Tune => {
-                if Contest::of_tuning(&self.sweeps).is_some_and(|contest| contest.winner.is_some())
-                {
+                let contest = Contest::of_tuning(&Sweep::all_of(self));
+                if contest.is_some_and(|contest| contest.winner.is_some()) {
                     return None;
                 }
                 Some(format!(
@@ -114,6 +115,21 @@ impl Experiment {
                 ))
             }
         }
+    }
+
+    fn judged_sweep_of(&self, planned: &SweepRecord) -> Option<Sweep> {
+        Some(Sweep::of(self.sweep_of(planned)?, &self.record))
+    }
+
+    /// The gated sweeps that have figures.
+    fn gated_sweeps(&self) -> Vec<GatedSweep<'_>> {
+        let mut gated = Vec::new();
+        for planned in self.gated() {
+            if let Some(sweep) = self.judged_sweep_of(planned) {
+                gated.push(GatedSweep { planned, sweep });
+            }
+        }
+        gated
     }
 
     fn gated(&self) -> impl Iterator<Item = &SweepRecord> {
@@ -130,43 +146,49 @@ impl Experiment {
             distinct(variants.filter(|variant| variant.workload() == contest.workload));
         contest.entrants.len() >= alternatives.len()
     }
+}
 
-    /// The decision on a variant's worst finished run of a rate; `None` if it has no such run.
-    fn decision_on(&self, variant: &Variant, rate: Rate) -> Option<Decision> {
-        let mut decisions = Vec::new();
-        for planned in self.gated().filter(|planned| planned.variant == *variant) {
-            if let Some(sweep) = self.sweep_of(planned)
-                && let Some(step) = sweep.finished_steps().find(|step| step.rate == rate)
-            {
-                decisions.push(sweep.context.assess(step).decision());
-            }
+/// A sweep whose runs decide the exit code.
+struct GatedSweep<'a> {
+    planned: &'a SweepRecord,
+    sweep: Sweep,
+}
+
+/// The decision on a variant's worst finished run of a rate; `None` if it has no such run.
+fn decision_on(gated: &[GatedSweep<'_>], variant: &Variant, rate: Rate) -> Option<Decision> {
+    let mut decisions = Vec::new();
+    for GatedSweep { planned, sweep } in gated {
+        if planned.variant == *variant
+            && let Some(step) = sweep.finished_steps().find(|step| step.rate == rate)
+        {
+            decisions.push(sweep.context.assess(step).decision());
         }
-        decisions.into_iter().min()
     }
+    decisions.into_iter().min()
+}
 
-    /// Whether an alternative to `variant` has a better decision at this rate.
-    fn has_better_alternative(&self, variant: &Variant, rate: Rate) -> bool {
-        let own = self.decision_on(variant, rate);
-        self.gated()
-            .filter(|other| other.variant.workload() == variant.workload())
-            .any(|other| self.decision_on(&other.variant, rate) > own)
-    }
+/// Whether an alternative to `variant` has a better decision at this rate.
+fn has_better_alternative(gated: &[GatedSweep<'_>], variant: &Variant, rate: Rate) -> bool {
+    let own = decision_on(gated, variant, rate);
+    gated
+        .iter()
+        .map(|other| &other.planned.variant)
+        .filter(|other| other.workload() == variant.workload())
+        .any(|other| decision_on(gated, other, rate) > own)
+}
 
-    /// The contests among the finished runs, in which each variant has its worst repetition.
-    fn finished_contests(&self) -> Vec<Contest> {
-        let mut sweeps = Vec::new();
-        for planned in self.gated() {
-            if let Some(sweep) = self.sweep_of(planned)
-                && !sweep.finished.is_empty()
-            {
-                let mut sweep = sweep.clone();
-                sweep.rates = std::mem::take(&mut sweep.finished);
-                sweep.context.variant = planned.variant.clone();
-                sweeps.push(sweep);
-            }
+/// The contests among the finished runs, in which each variant has its worst repetition.
+fn finished_contests(gated: &[GatedSweep<'_>]) -> Vec<Contest> {
+    let mut sweeps = Vec::new();
+    for GatedSweep { planned, sweep } in gated {
+        if !sweep.finished.is_empty() {
+            let mut sweep = sweep.clone();
+            sweep.rates = std::mem::take(&mut sweep.finished);
+            sweep.context.variant = planned.variant.clone();
+            sweeps.push(sweep);
         }
-        Contest::of_variants(&one_sweep_for_each(sweeps))
     }
+    Contest::of_variants(&one_sweep_for_each(sweeps))
 }
 
 impl Conclusion {
@@ -177,14 +199,12 @@ impl Conclusion {
         if experiment.record.command != CommandKind::Bench {
             return;
         }
-        let mut failed = experiment.finished_contests();
+        let gated = experiment.gated_sweeps();
+        let mut failed = finished_contests(&gated);
         failed.retain(|contest| contest.winner.is_none() && experiment.has_all_runs_of(contest));
         self.has_failing_rate |= !failed.is_empty();
 
-        for planned in experiment.gated() {
-            let Some(sweep) = experiment.sweep_of(planned) else {
-                continue;
-            };
+        for GatedSweep { planned, sweep } in &gated {
             let context = &sweep.context;
             let workload = planned.variant.workload();
             for step in sweep.finished_steps() {
@@ -203,7 +223,7 @@ impl Conclusion {
                 }
                 // `--slo` is undecided while any alternative is, however clearly the others miss.
                 let is_outdone =
-                    lacks_winner && experiment.has_better_alternative(&planned.variant, step.rate);
+                    lacks_winner && has_better_alternative(&gated, &planned.variant, step.rate);
                 for check in context.assess(step).checks_of(required) {
                     let gate = GateCheck {
                         run: run.clone(),

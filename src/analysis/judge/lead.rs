@@ -6,7 +6,7 @@ use crate::analysis::judge::assessment::{Decision, OpenReason};
 use crate::analysis::judge::compare::Comparison;
 use crate::analysis::judge::result_set::Kind;
 use crate::analysis::judge::search::Found;
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 

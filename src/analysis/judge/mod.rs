@@ -17,6 +17,6 @@ pub(super) mod machine;
 pub(super) mod objective;
 pub(super) mod result_set;
 pub(super) mod search;
-mod sweep;
+pub(super) mod sweep;
 pub(super) mod variants;
 pub(super) mod welch;

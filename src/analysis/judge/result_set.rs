@@ -10,12 +10,12 @@ use crate::analysis::judge::conclusion::Conclusion;
 use crate::analysis::judge::costs::pair_with_kafka;
 use crate::analysis::judge::currency;
 use crate::analysis::judge::search::Found;
+use crate::analysis::judge::sweep::{Sweep, span_variants};
 use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each};
 use crate::analysis::results::experiment::{Experiment, Figures, Finder};
 use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::read_error::ReadError;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
-use crate::analysis::results::sweep::{Sweep, span_variants};
 use crate::model::assertion::Assertion;
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
@@ -279,7 +279,7 @@ fn named_sweeps(given: &[PathBuf], sets: &[&[Experiment]]) -> Vec<Vec<Sweep>> {
     for (&experiments, set_name) in sets.iter().zip(distinct_names(given)) {
         let mut set = Vec::new();
         for experiment in experiments {
-            for mut sweep in experiment.sweeps.clone() {
+            for mut sweep in Sweep::all_of(experiment) {
                 sweep.set.clone_from(&set_name);
                 directories.push(sweep.directory.clone());
                 set.push(sweep);

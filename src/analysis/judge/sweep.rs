@@ -1,11 +1,164 @@
-//! Tells up to which rate a sweep passes. A rate passes if it is sustained and meets the objective.
+//! A sweep as gates and answers see it: the stored results of one command in one directory, with
+//! their objective, their names, and what a search has found. A rate passes if it is sustained and
+//! meets the objective.
+
+use std::path::PathBuf;
 
 use crate::analysis::judge::assessment::{Decision, OpenReason};
-use crate::analysis::results::sweep::Sweep;
-use crate::model::result::{Outcome, StepReport};
+use crate::analysis::judge::search::{Found, Search};
+use crate::analysis::results::context::{RunContext, interval_name, parse_conditions};
+use crate::analysis::results::experiment::Experiment;
+use crate::analysis::results::rate_result::RateResult;
+use crate::analysis::results::sweep::StoredSweep;
+use crate::model::record::Record;
+use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
+use crate::model::variant::distinct;
+
+#[derive(Clone)]
+pub(crate) struct Sweep {
+    pub(crate) directory: PathBuf,
+    /// The name that distinguishes this sweep from the others.
+    pub(crate) name: String,
+    /// What an answer's sentences and rows call this sweep; `None` if it needs no name there.
+    pub(crate) label: Option<String>,
+    /// The name that repeated runs share: that of the directory that the user gave, or of the
+    /// setting in which they differ from other runs.
+    pub(crate) set: String,
+    /// The index of the sweep's colour, which the runs of a set and the candidates of a tuning
+    /// share.
+    pub(crate) colour: usize,
+    /// The results that an answer shows, lowest rate first; never empty. They include the figures
+    /// so far of an interrupted run.
+    pub(crate) rates: Vec<RateResult>,
+    /// The finished runs alone, for gates.
+    pub(crate) finished: Vec<RateResult>,
+    pub(crate) context: RunContext,
+    /// What a search for the capacity has found.
+    pub(crate) capacity: Option<Found>,
+    /// Whether each rate is the worst of several repeated runs.
+    pub(crate) has_worst_runs: bool,
+    /// Notes on the sweep's directory, such as on rates that were not finished.
+    pub(crate) notes: Vec<String>,
+}
 
 impl Sweep {
+    /// The sweeps of an experiment that have figures, still without names.
+    pub(super) fn all_of(experiment: &Experiment) -> Vec<Self> {
+        let sweeps = experiment.sweeps.iter();
+        sweeps
+            .map(|stored| Self::of(stored, &experiment.record))
+            .collect()
+    }
+
+    /// A stored sweep of the command that has this `record`, still without names.
+    pub(super) fn of(stored: &StoredSweep, record: &Record) -> Self {
+        let mut sweep = Self::new(stored.rates.clone());
+        sweep.directory.clone_from(&stored.directory);
+        sweep.finished.clone_from(&stored.finished);
+        sweep.notes.clone_from(&stored.notes);
+        sweep.capacity = Search::replay(&stored.attempts);
+        // The record has the objective, since `--resume` may have changed it.
+        sweep.context.objective = parse_conditions(&record.objective);
+        sweep.context.asserted = parse_conditions(&record.asserted);
+        sweep
+    }
+
+    /// A sweep of these finished runs, still without names. There must be at least one.
+    pub(crate) fn new(rates: Vec<RateResult>) -> Self {
+        let highest = &rates[rates.len() - 1];
+        Self {
+            directory: PathBuf::new(),
+            name: String::new(),
+            label: None,
+            set: String::new(),
+            colour: 0,
+            context: RunContext::new(&highest.run),
+            finished: rates.clone(),
+            rates,
+            capacity: None,
+            has_worst_runs: false,
+            notes: Vec::new(),
+        }
+    }
+
+    pub(crate) fn label(&self) -> Option<&str> {
+        self.label.as_deref()
+    }
+
+    /// A copy whose findings don't name it.
+    pub(crate) fn unlabelled(&self) -> Self {
+        Self {
+            label: None,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn finished_steps(&self) -> impl Iterator<Item = &StepReport> {
+        self.finished.iter().map(|rate| &rate.result)
+    }
+
+    /// Each result with its settings.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = (&StepReport, &RunContext)> {
+        self.steps().map(|step| (step, &self.context))
+    }
+
+    pub(crate) fn steps(&self) -> impl Iterator<Item = &StepReport> {
+        self.rates.iter().map(|rate| &rate.result)
+    }
+
+    pub(crate) fn step(&self, rate: Rate) -> Option<&StepReport> {
+        self.steps().find(|step| step.rate == rate)
+    }
+
+    /// The settings of the lowest rate.
+    pub(crate) fn info(&self) -> &RunInfo {
+        &self.rates[0].run
+    }
+
+    /// The name that this sweep shares with its repetitions: that of its set, followed by its
+    /// variant if the set has several.
+    pub(crate) fn series(&self, sweeps: &[Self]) -> String {
+        let own_set = sweeps.iter().filter(|sweep| sweep.set == self.set);
+        if span_variants(own_set.map(Self::info)) {
+            format!("{}, {}", self.set, self.context.variant_name())
+        } else {
+            self.set.clone()
+        }
+    }
+
+    /// The result of the lowest rate.
+    pub(crate) fn first(&self) -> &StepReport {
+        &self.rates[0].result
+    }
+
+    /// The name of this sweep's run at `rate`, among the runs of all `sweeps`.
+    pub(crate) fn name_of_run(&self, sweeps: &[Self], rate: Rate) -> String {
+        let rate = rate.grouped();
+        if sweeps.len() == 1 {
+            return format!("{rate}/s");
+        }
+        format!("{rate}/s, {}", self.full_name())
+    }
+
+    /// The name for places where a bare "100 ms" would look like a latency.
+    pub(crate) fn full_name(&self) -> String {
+        let interval = interval_name(self.context.commit_interval());
+        if self.name.starts_with(&interval) {
+            return format!("commit interval {}", self.name);
+        }
+        self.name.clone()
+    }
+
+    /// `name`, with the name of this sweep before it if there are several sweeps.
+    pub(crate) fn name_of(&self, sweeps: &[Self], name: &str) -> String {
+        if sweeps.len() > 1 {
+            format!("{}: {name}", self.name)
+        } else {
+            name.to_owned()
+        }
+    }
+
     pub(crate) fn passes_at(&self, rate: Rate) -> bool {
         self.step(rate)
             .is_some_and(|step| self.context.assess(step).passes())
@@ -77,4 +230,10 @@ impl Sweep {
             is_intact && !step.consumer.lost_is_incomplete()
         })
     }
+}
+
+/// Whether these runs cover more than one variant of a bench.
+pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> bool {
+    let variants = runs.into_iter().map(|info| &info.variant);
+    distinct(variants.filter(|variant| !variant.is_empty())).len() > 1
 }

@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
+use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::results::context::RunContext;
 use crate::analysis::results::rate_result::RateResult;
-use crate::analysis::results::sweep::Sweep;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::variant::sort_by_variant;
 

@@ -11,7 +11,7 @@ use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
 /// One run of a search, as a row of `search.csv`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Attempt {
     #[serde(serialize_with = "rate_as_text")]
     pub(crate) rate: Rate,

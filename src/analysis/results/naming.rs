@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::results::context::interval_name;
 use crate::analysis::results::settings::{Settings, differing_settings, display_name};
-use crate::analysis::results::sweep::Sweep;
 use crate::model::units::grouped;
 
 /// The most characters of a name that the answer's table shows in full.

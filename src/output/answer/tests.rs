@@ -43,7 +43,7 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep
     Sweep {
         name: name.to_owned(),
         set: name.to_owned(),
-        ..Sweep::new(rates).unwrap()
+        ..Sweep::new(rates)
     }
 }
 

@@ -5,7 +5,7 @@ use crate::analysis::answer::wording::{is_or_may_be, listed, maybe, verb};
 use crate::analysis::judge::assessment::{Decision, RunVerdict};
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::difference::Difference;
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 use crate::model::figure::Figure;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;

@@ -9,7 +9,7 @@ use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
 use crate::analysis::judge::contest::Contest;
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::judge::sweep::Sweep;
 
 /// With more variants, only the chosen one has key figures. The tables have all variants.
 const MAX_VARIANTS_WITH_FIGURES: usize = 2;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::analysis::results::sweep::span_variants;
+use crate::analysis::judge::sweep::span_variants;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
 use crate::model::variant::{

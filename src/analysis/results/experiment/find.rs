@@ -7,7 +7,6 @@ use std::path::Path;
 
 use super::stored::StoredRecords;
 use super::{Experiment, guess, read_record};
-use crate::analysis::judge::conclusion::Conclusion;
 use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{RateFile, places_of_sweeps, rates_in};
 use crate::model::record::{Ending, Record};
@@ -25,21 +24,6 @@ pub(crate) struct Finder {
 }
 
 impl Finder {
-    /// Like [`Self::find`], but fails unless some experiment has figures.
-    pub(crate) fn require(&self, directory: &Path) -> Result<Vec<Experiment>, ReadError> {
-        let experiments = self.find(directory)?;
-        if self.has_figures(&experiments) {
-            return Ok(experiments);
-        }
-        match Conclusion::of_records(&experiments).explanation() {
-            Some(reason) => Err(ReadError::NoFinishedRun {
-                directory: directory.to_owned(),
-                reason,
-            }),
-            None => Err(why_no_results(directory)),
-        }
-    }
-
     /// The experiments of `directory`. If its latest command has no figures, that command is
     /// followed by the earlier results, which are marked as outdated.
     ///
@@ -83,7 +67,7 @@ impl Finder {
         }
     }
 
-    fn has_figures(&self, experiments: &[Experiment]) -> bool {
+    pub(crate) fn has_figures(&self, experiments: &[Experiment]) -> bool {
         experiments.iter().any(|found| found.has(self.figures))
     }
 
@@ -176,7 +160,7 @@ pub(super) fn notes_on_other_sweeps(directory: &Path, record: &Record) -> Vec<St
 }
 
 /// The error for a directory in which no results were found.
-fn why_no_results(directory: &Path) -> ReadError {
+pub(crate) fn why_no_results(directory: &Path) -> ReadError {
     if let Err(error) = fs::read_dir(directory) {
         return ReadError::unreadable(directory, error);
     }

@@ -13,18 +13,18 @@ use std::path::{Path, PathBuf};
 
 use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::sweep::Sweep;
+use crate::analysis::results::sweep::StoredSweep;
 use crate::model::record::{Record, SweepRecord};
 
 pub(crate) use completion::{LostRun, Unfinished};
-pub(crate) use find::{Figures, Finder};
+pub(crate) use find::{Figures, Finder, why_no_results};
 pub(crate) use stored::read_record;
 
 pub(crate) struct Experiment {
     pub(crate) directory: PathBuf,
     pub(crate) record: Record,
     /// The sweeps of the record that have figures.
-    pub(crate) sweeps: Vec<Sweep>,
+    pub(crate) sweeps: Vec<StoredSweep>,
     /// Whether a later command began in the directory, but finished no run.
     pub(crate) is_outdated: bool,
     /// Why a record in the directory can't be read, for each such record.
@@ -42,7 +42,7 @@ impl Experiment {
         let mut sweeps = Vec::new();
         for index in 0..record.sweeps.len() {
             let path = record.sweeps[index].path_in(directory);
-            let sweep = Sweep::load(&path, &record, &record.sweeps[index])?;
+            let sweep = StoredSweep::load(&path, &record, &record.sweeps[index])?;
             let results = sweep.as_ref().map_or(&[][..], |sweep| &sweep.finished);
             completion::add_losses_of_summary(directory, &mut record.sweeps[index], results);
             sweeps.extend(sweep);
@@ -68,7 +68,7 @@ impl Experiment {
         self.damage.iter().chain(&self.notes).cloned()
     }
 
-    pub(crate) fn sweep_of(&self, planned: &SweepRecord) -> Option<&Sweep> {
+    pub(crate) fn sweep_of(&self, planned: &SweepRecord) -> Option<&StoredSweep> {
         let directory = planned.path_in(&self.directory);
         self.sweeps
             .iter()
