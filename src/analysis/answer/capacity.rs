@@ -6,9 +6,9 @@ use super::explain::Focus;
 use super::findings::Findings;
 use super::wording::is_or_may_be;
 use crate::analysis::judge::assessment::Decision;
+use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::search::Found;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::RunContext;
 use crate::model::result::StepReport;
 
 impl Body {

@@ -1,7 +1,7 @@
 //! The caveats of a run that s3mq, its hosts or Kafka's client may have held back.
 
 use super::caveat::Caveat;
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::model::hosts::{HostLoad, HostNames};
 use crate::model::result::StepReport;
 use crate::system::machine::MachineLoad;

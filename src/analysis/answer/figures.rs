@@ -7,7 +7,7 @@ use super::money::basis::{storage_in_words, storage_of_run};
 use super::money::clusters;
 use crate::analysis::answer::marks::{interval, marked_latency, marked_requests};
 use crate::analysis::judge::catch_up::CatchUp;
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic, counted_requests_usd, minimum_usd};
 use crate::model::amounts::{dollars, latency};
 use crate::model::figure::Figure;

@@ -1,7 +1,7 @@
 //! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
 
 use crate::analysis::judge::assessment::percentile_doubt;
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
 use crate::model::amounts::latency;

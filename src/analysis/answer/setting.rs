@@ -7,7 +7,7 @@ use super::headline::caption_clauses;
 use super::wording::{place_and_duration, sentence};
 use crate::analysis::judge::result_set::ResultSet;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::workload::Workload;
+use crate::analysis::judge::workload::Workload;
 use crate::model::amounts::counted;
 use crate::model::result::RunInfo;
 

@@ -2,7 +2,7 @@
 
 use crate::analysis::answer::marks::range;
 use crate::analysis::judge::assessment::{Decision, Doubt};
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::cost::CostDoubt;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};

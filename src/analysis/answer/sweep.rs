@@ -40,8 +40,8 @@ impl Body {
 #[cfg(test)]
 mod tests {
     use crate::analysis::answer::Answer;
+    use crate::analysis::judge::context::RunContext;
     use crate::analysis::judge::result_set::Kind;
-    use crate::analysis::results::context::RunContext;
     use crate::cost::KafkaSide;
     use crate::fixtures::{answer_of, nothing_measured, sweep_of};
     use crate::model::result::{Outcome, RunInfo, StepReport};

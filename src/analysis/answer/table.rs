@@ -3,10 +3,10 @@
 use super::Tone;
 use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
 use crate::analysis::judge::catch_up::CatchUp;
+use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::lead::Theme;
 use crate::analysis::judge::result_set::{Kind, ResultSet};
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::RunContext;
 use crate::cost::{MonthlyCost, Stored};
 use crate::measure::Percentiles;
 use crate::model::amounts::{latency, three_digits};

@@ -125,9 +125,9 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
 mod tests {
     use super::*;
     use crate::analysis::answer::Answer;
+    use crate::analysis::judge::context::RunContext;
     use crate::analysis::judge::result_set::Kind;
     use crate::analysis::judge::search::{AtLeast, Found};
-    use crate::analysis::results::context::RunContext;
     use crate::cost::KafkaSide;
     use crate::fixtures::{answer_of, costing, nothing_measured, paused, sweep_of};
     use crate::model::result::{Outcome, StepReport, TransportKind};

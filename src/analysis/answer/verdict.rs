@@ -2,8 +2,8 @@
 
 use super::wording::verb;
 use crate::analysis::judge::assessment::{Decision, RunVerdict};
+use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::RunContext;
 use crate::model::result::{Outcome, StepReport};
 
 pub(super) const SLOW_HANDLERS: &str = "the consumers' handlers are too slow for";

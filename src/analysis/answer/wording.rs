@@ -1,7 +1,7 @@
 //! Builds the sentences that every kind of answer has.
 
 use crate::analysis::judge::assessment::Decision;
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::model::client::Client;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;

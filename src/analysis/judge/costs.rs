@@ -2,8 +2,8 @@
 //! save money.
 
 use crate::analysis::judge::assessment::Assessment;
+use crate::analysis::judge::context::{KafkaRun, RunContext};
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::{KafkaRun, RunContext};
 use crate::analysis::results::settings::is_same_workload;
 use crate::cost::{CostComparison, KafkaCost, KafkaSide, PricedTraffic, Saving};
 use crate::model::result::{Outcome, StepReport};

@@ -1,8 +1,8 @@
 //! Decides whether an answer gives costs in dollars. Amazon's prices don't apply to a self-hosted
 //! store, so the answer reports the requests and storage that it needs instead.
 
+use crate::analysis::judge::context::{RunContext, is_unpriced};
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::{RunContext, is_unpriced};
 
 impl RunContext {
     /// Whether the answer gives costs in dollars. It always does if the objective limits the cost.

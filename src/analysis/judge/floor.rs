@@ -1,7 +1,7 @@
 //! Calculates the latency floor: the lowest latency that the commit interval and the store's round
 //! trips allow.
 
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::measure::Stage;
 use crate::model::client::Client;
 use crate::model::result::StepReport;

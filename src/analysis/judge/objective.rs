@@ -1,7 +1,7 @@
 //! The objective of a run, as it applies to each rate.
 
 use crate::analysis::judge::assessment::Assessment;
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::model::assertion::Assertion;
 use crate::model::result::StepReport;
 use crate::model::units::Seconds;

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::analysis::judge::context::RunContext;
 use crate::analysis::results::attempt::{Attempt, p99_seconds};
-use crate::analysis::results::context::RunContext;
 use crate::model::amounts::significant;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;

@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 
 use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::context::{RunContext, interval_name, parse_conditions};
 use crate::analysis::judge::search::{Found, Search};
-use crate::analysis::results::context::{RunContext, interval_name, parse_conditions};
 use crate::analysis::results::experiment::Experiment;
 use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::sweep::StoredSweep;

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
+use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::RunContext;
 use crate::analysis::results::rate_result::RateResult;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::variant::sort_by_variant;

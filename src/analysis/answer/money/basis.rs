@@ -1,6 +1,6 @@
 //! Says what an amount of dollars is for: the billed rate, the compression and the retention.
 
-use crate::analysis::results::context::RunContext;
+use crate::analysis::judge::context::RunContext;
 use crate::cost::{ClusterName, KafkaSide, PricedTraffic, Topic, retention_in_words};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;

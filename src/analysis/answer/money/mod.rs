@@ -9,8 +9,8 @@ mod tests;
 use self::basis::{storage_in_words, storage_on_kafka};
 use super::findings::Findings;
 use super::wording::paragraph;
+use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::RunContext;
 use crate::cost::{
     Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD,
 };

@@ -5,7 +5,7 @@ use crate::analysis::answer::money::CostFinding;
 use crate::analysis::answer::money::basis::storage_in_words;
 use crate::analysis::answer::setting::roles_in_words;
 use crate::analysis::judge::assessment::Decision;
-use crate::analysis::results::workload::Workload;
+use crate::analysis::judge::workload::Workload;
 use crate::cost::Cheaper;
 use crate::cost::plan::{Plan, RatePlan};
 use crate::model::assertion::Assertion;

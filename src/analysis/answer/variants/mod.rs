@@ -99,8 +99,8 @@ impl Body {
 #[cfg(test)]
 mod tests {
     use crate::analysis::answer::Answer;
+    use crate::analysis::judge::context::RunContext;
     use crate::analysis::judge::result_set::Kind;
-    use crate::analysis::results::context::RunContext;
     use crate::fixtures::{answer_of, costing, sweep_of};
     use crate::model::result::{Outcome, StepReport};
     use crate::model::units::Rate;

@@ -2,9 +2,9 @@
 
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
+use crate::analysis::judge::context::is_unpriced;
 use crate::analysis::judge::gates::GateCheck;
 use crate::analysis::judge::welch::MIN_RUNS;
-use crate::analysis::results::context::is_unpriced;
 use crate::analysis::results::settings::later_kafka_defaults;
 use crate::cost::MonthlyCost;
 use crate::model::result::StepReport;

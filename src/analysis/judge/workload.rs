@@ -1,7 +1,7 @@
 //! The settings that every answer states, because its figures mean nothing without them: the size
 //! of the messages, how long they are batched, and the client.
 
-use crate::analysis::results::context::interval_name;
+use crate::analysis::judge::context::interval_name;
 use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::result::RunInfo;

@@ -1,7 +1,7 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
 use crate::analysis::answer::example_programs::ExamplePrograms;
-use crate::analysis::results::workload::Workload;
+use crate::analysis::judge::workload::Workload;
 use crate::cost::{Deployment, KafkaSide};
 use crate::model::assertion::Assertion;
 use crate::model::client::Client;

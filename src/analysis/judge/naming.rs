@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::analysis::judge::context::interval_name;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::context::interval_name;
 use crate::analysis::results::settings::{Settings, differing_settings, display_name};
 use crate::model::units::grouped;
 
