@@ -5,6 +5,7 @@ use super::findings::Findings;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
+use crate::analysis::answer::example_programs::ExamplePrograms;
 
 impl Body {
     /// The figures and findings of the rate that `focus` shows.
@@ -31,7 +32,7 @@ impl Body {
             facts: Vec::new(),
             comparison: None,
             figures: KeyFigure::of_rate(step, context),
-            example_programs: context.example_programs(step),
+            example_programs: ExamplePrograms::of_run(step, context),
             measured: place_and_duration(&[(step, context)]),
         }
     }

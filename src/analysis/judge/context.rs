@@ -1,6 +1,7 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
-use crate::analysis::answer::example_programs::ExamplePrograms;
+use std::sync::Arc;
+
 use crate::analysis::judge::workload::Workload;
 use crate::cost::{Deployment, KafkaSide};
 use crate::model::assertion::Assertion;
@@ -63,8 +64,8 @@ pub(crate) struct RunContext {
     /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
     /// out.
     pub(crate) may_run_auto: bool,
-    /// Example programs with the run's options; `None` for Kafka.
-    pub(crate) example_programs: Option<ExamplePrograms>,
+    /// The whole description of a run on a store, for example programs; `None` for Kafka.
+    pub(crate) info_on_store: Option<Arc<RunInfo>>,
 }
 
 impl RunContext {
@@ -101,7 +102,7 @@ impl RunContext {
             warmup_seconds: info.run.warmup_seconds,
             planned_seconds: info.run.duration.as_f64(),
             may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
-            example_programs: info.kafka.is_none().then(|| ExamplePrograms::new(info)),
+            info_on_store: info.kafka.is_none().then(|| Arc::new(info.clone())),
         }
     }
 
@@ -165,12 +166,6 @@ impl RunContext {
             }
             _ => String::new(),
         }
-    }
-
-    /// The example programs for a rate; `None` for Kafka, or if the rate misses the objective.
-    pub(crate) fn example_programs(&self, step: &StepReport) -> Option<ExamplePrograms> {
-        let programs = self.example_programs.as_ref()?;
-        self.assess(step).passes().then(|| programs.clone())
     }
 
     pub(crate) fn commit_interval(&self) -> CommitInterval {

@@ -225,7 +225,7 @@ impl ResultSet {
             }
             Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
         }
-        assign_colours(&mut sweeps, &kind);
+        assign_families(&mut sweeps, &kind);
         Self::concluded(kind, sweeps, sets)
     }
 
@@ -297,20 +297,20 @@ fn named_sweeps(given: &[PathBuf], sets: &[&[Experiment]]) -> Vec<Vec<Sweep>> {
     named
 }
 
-/// Gives each sweep its own colour, except that repetitions and the candidates of a tuning share
-/// one.
-fn assign_colours(sweeps: &mut [Sweep], kind: &Kind) {
+/// Makes each sweep a family of its own, except that repetitions and the candidates of a tuning
+/// form one.
+fn assign_families(sweeps: &mut [Sweep], kind: &Kind) {
     for index in 1..sweeps.len() {
         let previous = &sweeps[index - 1];
-        let shares_colour = match kind {
+        let is_like_previous = match kind {
             Kind::Comparison(_) => previous.series(sweeps) == sweeps[index].series(sweeps),
             Kind::Tuning | Kind::Runs => true,
             _ => false,
         };
-        sweeps[index].colour = if shares_colour {
-            previous.colour
+        sweeps[index].family = if is_like_previous {
+            previous.family
         } else {
-            previous.colour + 1
+            previous.family + 1
         };
     }
 }

@@ -25,9 +25,9 @@ pub(crate) struct Sweep {
     /// The name that repeated runs share: that of the directory that the user gave, or of the
     /// setting in which they differ from other runs.
     pub(crate) set: String,
-    /// The index of the sweep's colour, which the runs of a set and the candidates of a tuning
-    /// share.
-    pub(crate) colour: usize,
+    /// The index of the family of sweeps that are alike: the runs of a set, or the candidates of a
+    /// tuning.
+    pub(crate) family: usize,
     /// The results that an answer shows, lowest rate first; never empty. They include the figures
     /// so far of an interrupted run.
     pub(crate) rates: Vec<RateResult>,
@@ -72,7 +72,7 @@ impl Sweep {
             name: String::new(),
             label: None,
             set: String::new(),
-            colour: 0,
+            family: 0,
             context: RunContext::new(&highest.run),
             finished: rates.clone(),
             rates,

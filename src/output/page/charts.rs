@@ -37,7 +37,7 @@ pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
             line.dash = Dash::of_percentile(percentile);
             let runs = sweeps
                 .iter()
-                .filter(|run| run.colour == sweep.colour)
+                .filter(|run| run.family == sweep.family)
                 .count();
             if runs > 1 {
                 let name = sweep.series(sweeps);
@@ -131,7 +131,7 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
 /// sustained, since an overloaded run would stretch the range of the others.
 pub(super) fn set_name(sweeps: &[Sweep], sweep: &Sweep, rate: Rate) -> String {
     let mut parts = Vec::new();
-    let alike = sweeps.iter().filter(|other| other.colour == sweep.colour);
+    let alike = sweeps.iter().filter(|other| other.family == sweep.family);
     match alike.count() {
         count if count == sweeps.len() => {}
         1 => parts.push(sweep.full_name()),

@@ -8,8 +8,9 @@ mod deltalake_program;
 mod library;
 mod shell;
 
+use crate::analysis::judge::context::RunContext;
 use crate::model::client::Client;
-use crate::model::result::RunInfo;
+use crate::model::result::{RunInfo, StepReport};
 use crate::model::workload::RowsInfo;
 use s3mq_queue::DataEncoding;
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
@@ -30,7 +31,13 @@ pub(crate) struct ExamplePrograms {
 }
 
 impl ExamplePrograms {
-    pub(crate) fn new(info: &RunInfo) -> Self {
+    /// The programs for a run; `None` for Kafka, or if the run misses the objective.
+    pub(super) fn of_run(step: &StepReport, context: &RunContext) -> Option<Self> {
+        let info = context.info_on_store.as_ref()?;
+        context.assess(step).passes().then(|| Self::new(info))
+    }
+
+    fn new(info: &RunInfo) -> Self {
         match info.run.client {
             Client::S3mq => {
                 let queue = QueuePrograms::new(info);

@@ -8,6 +8,7 @@ use super::finding_list::Subject;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
+use crate::analysis::answer::example_programs::ExamplePrograms;
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::sweep::Sweep;
 
@@ -39,7 +40,7 @@ impl Body {
                 .iter()
                 .all(|contest| contest.workload == contests[0].workload)
             {
-                body.example_programs = context.example_programs(chosen.shown);
+                body.example_programs = ExamplePrograms::of_run(chosen.shown, context);
             }
         }
         // The short answer has room for one difference.

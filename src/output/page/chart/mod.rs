@@ -35,7 +35,7 @@ pub(super) const GREY: usize = COLOURS;
 
 /// The index of a sweep's colour.
 pub(super) fn colour(sweep: &Sweep) -> usize {
-    sweep.colour % COLOURS
+    sweep.family % COLOURS
 }
 
 /// The content of a chart. [`Chart::draw`] turns it into HTML, and [`Chart::picture`] into SVG.
