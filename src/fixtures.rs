@@ -11,9 +11,8 @@ use crate::model::events::{
     Consumed, ConsumerSummary, PauseSummary, Produced, ProducerEpoch, ProducerSummary, Requests,
 };
 use crate::model::fleet::FleetReport;
-use crate::model::result::{
-    Outcome, Process, RssGrowth, RunInfo, StepReport, TransportKind, Verdict,
-};
+use crate::model::info::RunInfo;
+use crate::model::result::{Outcome, Process, RssGrowth, StepReport, TransportKind, Verdict};
 use crate::model::tests::info_of;
 use crate::model::units::Rate;
 use crate::model::workload::Records;

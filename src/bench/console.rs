@@ -10,7 +10,8 @@ use crate::analysis::results::timeline::TimelineRow;
 use crate::analysis::{Tone, marked_latency};
 use crate::cost::plan::run_seconds;
 use crate::model::amounts::{counted, latency};
-use crate::model::result::{FaultCount, RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::{FaultCount, StepReport};
 use crate::model::units::grouped;
 use crate::output::with_colour;
 use crate::terminal::console::{

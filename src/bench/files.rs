@@ -10,7 +10,8 @@ use crate::files::{
     Hlog, PartialFile, RateCsv, finish_partial, partial_name, rate_json, read_run_comment,
 };
 use crate::measure::PercentileRow;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::units::Rate;
 use crate::output;
 

@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::exit::Failure;
 use crate::model::config::OutputArgs;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::units::Rate;
 use files::Files;
 use problem::Problem;

@@ -5,7 +5,8 @@ use super::bill::doubt::is_uneven;
 use super::{Deployment, MonthlyCost, Traffic};
 use crate::model::cost::Load;
 use crate::model::cost::bill::{Bill, Loads};
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 
 /// Fills in the monthly costs of a run that has just ended.
 pub(crate) fn add_costs(

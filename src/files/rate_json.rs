@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::model::result::{FORMAT_VERSION, ResultFile, RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::{FORMAT_VERSION, ResultFile, StepReport};
 
 /// The bytes of the file.
 pub(crate) fn rate_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {

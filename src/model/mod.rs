@@ -13,6 +13,7 @@ pub(crate) mod figure;
 pub(crate) mod fleet;
 pub(crate) mod groups;
 pub(crate) mod hosts;
+pub(crate) mod info;
 pub(crate) mod json;
 pub(crate) mod kafka;
 pub(crate) mod lease;

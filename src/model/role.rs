@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::config::{ConsumerFiles, PayloadFileArgs, Subscribed, defaults};
-use super::result::RunInfo;
+use super::info::RunInfo;
 use super::run::RunSettings;
 use super::settings::{
     ConsumerSettings, DEFAULT_GRACE, OutputSettings, Pause, ProducerSettings, ReceiverSettings,

@@ -5,8 +5,9 @@ use clap::Parser;
 
 use super::config::{CompressibilityArgs, MessageArgs, PollArgs, defaults};
 use super::cost::Prices;
+use super::info::RunInfo;
 use super::record::Record;
-use super::result::{Deadlines, ResultFile, RunInfo};
+use super::result::{Deadlines, ResultFile};
 use super::run::RunSettings;
 use super::units::Seconds;
 use super::workload::{KeyColumn, RowTable, RowsInfo};

@@ -5,7 +5,8 @@ use super::table::{Row, text_table};
 use crate::cost::{Deployment, Footprint, MonthlyCost, Stored, minimum_usd};
 use crate::model::amounts::dollars;
 use crate::model::config::DELETED_FILE_RETENTION;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::units::{Rate, Seconds};
 
 pub(super) const NO_NAT: &str =

@@ -9,8 +9,9 @@ use super::runs_table::runs_table;
 use super::table::{Row, table_of_outcomes};
 use crate::analysis::{Comparison, Kind, ResultSet, Sweep, Tone, failed_assertions, interval_name};
 use crate::model::client::Client;
+use crate::model::info::RunInfo;
 use crate::model::record::ComparedFigure;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::result::StepReport;
 use crate::model::variant::{COMMIT_INTERVAL, varied_names};
 use crate::terminal::console::{Styled, wrap_if_terminal};
 

@@ -8,8 +8,9 @@ use crate::model::amounts::measured_rate;
 use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::events::{PauseSummary, Purpose};
+use crate::model::info::RunInfo;
 use crate::model::kafka::KafkaInfo;
-use crate::model::result::{BesidePause, PauseEffect, RunInfo, StepReport};
+use crate::model::result::{BesidePause, PauseEffect, StepReport};
 use crate::model::units::grouped;
 
 /// The results: the common configuration, one row for each rate, and notes, such as on lost,

@@ -9,7 +9,8 @@ use crate::cost::{ClusterName, MonthlyCost, minimum_usd};
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::variant::varied_names;
 
 /// The bytes of the file; empty if there are no steps.

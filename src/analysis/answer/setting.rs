@@ -9,7 +9,7 @@ use crate::analysis::judge::result_set::ResultSet;
 use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::judge::workload::Workload;
 use crate::model::amounts::counted;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 
 impl ResultSet {
     /// A paragraph on where the runs were measured, and one on their workload. A client that ages

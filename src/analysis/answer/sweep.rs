@@ -45,7 +45,8 @@ mod tests {
     use crate::analysis::judge::result_set::Kind;
     use crate::cost::KafkaSide;
     use crate::fixtures::{answer_of, nothing_measured, sweep_of};
-    use crate::model::result::{Outcome, RunInfo, StepReport};
+    use crate::model::info::RunInfo;
+    use crate::model::result::{Outcome, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
 

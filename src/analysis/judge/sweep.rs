@@ -10,8 +10,9 @@ use crate::analysis::judge::search::{Found, Search};
 use crate::analysis::results::experiment::Experiment;
 use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::sweep::StoredSweep;
+use crate::model::info::RunInfo;
 use crate::model::record::Record;
-use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
 

@@ -4,7 +4,7 @@
 use crate::analysis::judge::context::interval_name;
 use crate::model::client::Client;
 use crate::model::config::CommitInterval;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::units::grouped;
 use crate::model::variant::distinct;
 

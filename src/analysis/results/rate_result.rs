@@ -14,8 +14,9 @@ use crate::analysis::results::upgrade::upgrade;
 use crate::cost::add_unmeasured_costs;
 use crate::files::ownership::{Origin, RateFile};
 use crate::input;
+use crate::model::info::RunInfo;
 use crate::model::record::InvocationKey;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::result::StepReport;
 
 /// A rate of a finished sweep, as read from `{rate}.json`.
 #[derive(Clone, Debug, Deserialize)]

@@ -10,8 +10,9 @@ use serde_json::Value;
 
 use crate::model::client::Client;
 use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED, defaults};
+use crate::model::info::{RunInfo, option_of_setting};
 use crate::model::kafka::STICKY_MS;
-use crate::model::result::{Deadlines, RunInfo, option_of_setting};
+use crate::model::result::Deadlines;
 use crate::model::store::{comparable_header, refitted_model};
 use crate::model::units::Seconds;
 use crate::model::variant::distinct;

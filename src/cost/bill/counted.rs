@@ -10,7 +10,8 @@ use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::bill::Loads;
 use crate::model::cost::{Cost, GIGABYTE, Load, Prices, Usage};
 use crate::model::events::MaintenanceRound;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::units::Seconds;
 use s3mq_queue::IDLE_LIST_INTERVAL;
 

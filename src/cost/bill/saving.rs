@@ -305,7 +305,7 @@ impl fmt::Display for Saving {
 mod tests {
     use super::*;
     use crate::fixtures::plan_of;
-    use crate::model::result::RunInfo;
+    use crate::model::info::RunInfo;
     use crate::model::store::StoreTraits;
     use crate::model::tests::info_of;
 

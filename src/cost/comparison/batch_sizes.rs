@@ -10,8 +10,8 @@ use s3mq_queue::DataCompression;
 
 use crate::input::MAX_MESSAGE_BYTES;
 use crate::model::config::CommitInterval;
+use crate::model::info::RunInfo;
 use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo, LIBRDKAFKA_BATCH_SIZE};
-use crate::model::result::RunInfo;
 use crate::model::workload::compression::SAMPLE_START_US;
 use crate::model::workload::{Keys, Payload, Records, Sampling};
 

@@ -4,8 +4,8 @@
 
 use super::cluster::ClusterName;
 use crate::model::config::CommitInterval;
+use crate::model::info::RunInfo;
 use crate::model::kafka::{BatchSample, KafkaBatches};
-use crate::model::result::RunInfo;
 use crate::model::units::Rate;
 use crate::model::workload::{Arrival, PartitionBy};
 

@@ -9,7 +9,8 @@ use crate::cost::{BillRange, Topic};
 use crate::model::amounts::dollars;
 use crate::model::config::CommitInterval;
 use crate::model::cost::KafkaPrices;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::units::{Rate, Seconds};
 
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@ use super::Planner;
 use crate::cost::{ClusterName, ClusterSetup, CostComparison};
 use crate::model::amounts::significant;
 use crate::model::cost::KafkaRules;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::units::Rate;
 use crate::model::workload::Records;
 

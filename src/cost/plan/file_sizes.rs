@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use super::PlanError;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::units::Rate;
 use crate::model::workload::compression::SAMPLE_START_US;
 use crate::model::workload::{Keys, Payload, Records, Sampling, footer_bytes};

@@ -19,7 +19,7 @@ use super::{
 use crate::model::config::CommitInterval;
 use crate::model::cost::bill::Bill;
 use crate::model::cost::{Load, Prices};
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::units::{Rate, Seconds};
 use crate::model::variant::{TRANSPORT, Variant};
 use crate::model::workload::Records;

@@ -12,7 +12,8 @@ use self::topic::Topic;
 use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::cost::{Load, PRICED_REGION, Prices};
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::store::StoreKind;
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{

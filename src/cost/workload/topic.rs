@@ -1,8 +1,9 @@
 //! The topic that both sides of a comparison carry: its messages, and who reads them.
 
 use crate::cost::{Obstacle, Traffic};
+use crate::model::info::RunInfo;
 use crate::model::kafka::KafkaInfo;
-use crate::model::result::{PayloadFile, RunInfo, StepReport};
+use crate::model::result::{PayloadFile, StepReport};
 use crate::model::workload::Payload;
 use s3mq_queue::DataCompression;
 

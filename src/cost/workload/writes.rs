@@ -185,7 +185,8 @@ fn capped_poisson_mean(mean: f64, cap: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::fixtures::nothing_measured;
-    use crate::model::result::{RunInfo, StepReport};
+    use crate::model::info::RunInfo;
+    use crate::model::result::StepReport;
     use crate::model::tests::{info_of, rows_of};
     use crate::model::workload::KeyColumn;
 

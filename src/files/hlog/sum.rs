@@ -15,7 +15,8 @@ use super::{
 use crate::measure::{Latencies, Pacing, Sections};
 use crate::model::client::Client;
 use crate::model::config::CommitInterval;
-use crate::model::result::{FORMAT_FIELD, option_of_setting, readable_format};
+use crate::model::info::option_of_setting;
+use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::comparable_header;
 
 /// Why a log can't be added to a sum. `log` and `earlier_log` are the names of logs.

@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use super::{RateFile, places_of_sweeps};
 use crate::input;
+use crate::model::info::{Invocation, RunInfo};
 use crate::model::record::InvocationKey;
-use crate::model::result::{Invocation, RunInfo};
 
 /// What a result says about the command that made it.
 #[derive(Clone, Debug, Default, Deserialize)]

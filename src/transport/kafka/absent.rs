@@ -5,8 +5,8 @@ use super::Transport;
 use super::delta::Table;
 use crate::exit::Failure;
 use crate::model::config::Cleanup;
+use crate::model::info::RunInfo;
 use crate::model::kafka::{KafkaArgs, KafkaInfo};
-use crate::model::result::RunInfo;
 use crate::profile::Source;
 
 /// This type has no values, so its methods can never be called.

@@ -2,7 +2,7 @@
 //! Python's `write_deltalake` takes another path through the library.
 
 use super::TABLE;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use s3mq_queue::DataCompression;
 
 /// The program for a run with the default settings. The tests compile it.

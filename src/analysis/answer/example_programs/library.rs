@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
 use crate::model::config::{CommitInterval, value_name};
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use s3mq_queue::command::SubscriptionSettings;
 use s3mq_queue::{DataCompression, DataEncoding};
 

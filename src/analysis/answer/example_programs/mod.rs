@@ -10,7 +10,8 @@ mod shell;
 
 use crate::analysis::judge::context::RunContext;
 use crate::model::client::Client;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::StepReport;
 use crate::model::workload::RowsInfo;
 use s3mq_queue::DataEncoding;
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};

@@ -2,7 +2,7 @@
 
 use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
 use crate::model::config::{CommitInterval, value_name};
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use s3mq_queue::command::SubscriptionSettings;
 use s3mq_queue::{DataCompression, RetentionOptions};
 

@@ -5,8 +5,9 @@ use crate::analysis::answer::Answer;
 use crate::fixtures::costing;
 use crate::model::config::CommitInterval;
 use crate::model::events::Discovery;
+use crate::model::info::RunInfo;
 use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo};
-use crate::model::result::{RunInfo, TransportKind};
+use crate::model::result::TransportKind;
 use crate::model::tests::info_of;
 
 fn answer(info: &RunInfo, step: &StepReport) -> Answer {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::analysis::judge::sweep::span_variants;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::units::Rate;
 use crate::model::variant::{
     CLIENT, COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct, varied_names,

@@ -11,7 +11,8 @@ use crate::analysis::results::experiment::{Experiment, Figures, Finder, Unfinish
 use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
 use crate::analysis::results::settings::{Settings, differing_settings, display_name, refit_note};
-use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::info::RunInfo;
+use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{Variant, distinct};
 

@@ -8,10 +8,10 @@ use crate::analysis::results::attempt::Attempt;
 use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
 use crate::files::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
+use crate::model::info::Invocation;
 use crate::model::record::{
     CommandKind, Ending, InvocationKey, Record, RunRecord, RunState, SweepRecord,
 };
-use crate::model::result::Invocation;
 use crate::model::variant::{Variant, VariedOption, distinct};
 
 /// How `bench.partial` began in release 0.1.7, where it was a sentence and not a record.

@@ -8,8 +8,8 @@ use crate::analysis::{Limit, RunCount, RunSet};
 use crate::bench::{Config, Session};
 use crate::cli::commands::compare::{compare, refuse_differences};
 use crate::exit::Failure;
+use crate::model::info::RunInfo;
 use crate::model::record::{BaselineRecord, Ending};
-use crate::model::result::RunInfo;
 use crate::output::findings;
 
 /// What `s3mq bench` compares its results with.

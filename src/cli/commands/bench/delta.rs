@@ -13,7 +13,7 @@ use crate::exit::{Failure, interrupted};
 use crate::launch::local::StoreFlags;
 use crate::model::config::value_name;
 use crate::model::hosts::StoreAccess;
-use crate::model::result::RunInfo;
+use crate::model::info::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::terminal::console::{print_faults, print_wrapped};
 use crate::transport::delta::{Tables, fault_counts};

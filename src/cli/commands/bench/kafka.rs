@@ -5,7 +5,8 @@ use crate::cli::declarations::declared;
 use crate::cost::batches_of_client;
 use crate::exit::Failure;
 use crate::model::assertion::Assertion;
-use crate::model::result::{RunInfo, TransportKind};
+use crate::model::info::RunInfo;
+use crate::model::result::TransportKind;
 use crate::transport::Transport;
 use crate::transport::kafka::Cluster;
 

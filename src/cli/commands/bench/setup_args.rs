@@ -29,7 +29,8 @@ use crate::model::config::{
 };
 use crate::model::cost::StorePrices;
 use crate::model::fleet::FleetArgs;
-use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
+use crate::model::info::RunInfo;
+use crate::model::result::{Deadlines, PayloadFile, TransportKind};
 use crate::model::store::StoreKind;
 use crate::model::units::Seconds;
 use crate::model::variant::Variant;
