@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::analysis::{Answer, Kind, RateResult, ResultSet, RunContext, Sweep};
+use crate::analysis::{Answer, Kind, ResultSet, RunContext, RunResult, Sweep};
 use crate::cost::plan::{Plan, RatePlan};
 use crate::measure::{Bounds, CommitHistory, Integrity, Latencies, Percentiles};
 use crate::model::client::Client;
@@ -188,8 +188,8 @@ pub(crate) fn sweep_of<'a>(
     steps: impl IntoIterator<Item = &'a StepReport>,
     context: &RunContext,
 ) -> Sweep {
-    let rates = steps.into_iter().map(|step| RateResult {
-        run: info_of(""),
+    let rates = steps.into_iter().map(|step| RunResult {
+        info: info_of(""),
         result: step.clone(),
         missing: Default::default(),
         file: Default::default(),

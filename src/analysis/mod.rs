@@ -25,5 +25,5 @@ pub(crate) use judge::search::{Found, Search};
 pub(crate) use judge::sweep::Sweep;
 pub(crate) use results::attempt::Attempt;
 pub(crate) use results::experiment::{Experiment, Figures, Finder, read_record};
-pub(crate) use results::rate_result::{Interval, RateResult};
 pub(crate) use results::read_error::ReadError;
+pub(crate) use results::run_result::{Interval, RunResult};

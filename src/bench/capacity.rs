@@ -139,7 +139,7 @@ impl Capacity {
         while let Some(probe) = search.next() {
             let rate = probe.rate;
             let length = if probe.is_long { self.long } else { self.short };
-            let run = &sweep.info.run;
+            let run = &sweep.info.settings;
             if duration::check("--slo", objective, &[rate], run).is_err() {
                 self.warn_of_too_few_messages(objective, rate, run);
                 break;

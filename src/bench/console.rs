@@ -117,7 +117,7 @@ impl Console {
         let mut durations = Vec::new();
         for sweep in sweeps {
             for _ in &sweep.rates {
-                durations.push(sweep.info.run.duration);
+                durations.push(sweep.info.settings.duration);
                 self.remaining.later_seconds.push(run_seconds(&sweep.info));
             }
         }
@@ -137,7 +137,7 @@ impl Console {
         let plural = if runs == 1 { "" } else { "s" };
         let may_be_shorter = sweeps
             .iter()
-            .any(|sweep| sweep.info.until_decided || sweep.info.run.duration < *longest);
+            .any(|sweep| sweep.info.until_decided || sweep.info.settings.duration < *longest);
         let line = if may_be_shorter {
             format!("{runs} run{plural} of up to {longest} s will take up to about {total}")
         } else {
@@ -173,7 +173,7 @@ impl Console {
         if let Some(index) = later.iter().position(|&other| other == seconds) {
             later.swap_remove(index);
         }
-        self.remaining.current_seconds = info.run.duration.as_f64();
+        self.remaining.current_seconds = info.settings.duration.as_f64();
     }
 
     /// Shows a new progress bar, which counts up to `planned` messages or versions (`unit`).

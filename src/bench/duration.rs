@@ -200,7 +200,7 @@ mod tests {
         } in cases
         {
             let checked = |duration: &str| {
-                let run = info_of(&format!("--seconds-to-stream {duration} {flags}")).run;
+                let run = info_of(&format!("--seconds-to-stream {duration} {flags}")).settings;
                 check(
                     "--slo",
                     &[limit.parse().unwrap()],

@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Config;
-use crate::analysis::{Experiment, RateResult, read_record};
+use crate::analysis::{Experiment, RunResult, read_record};
 use crate::exit::Failure;
 use crate::files::ownership::{
     Origin, PARTIAL_PICTURE, PARTIAL_REPORT, PICTURE, REPORT, RateFile, SEARCH, SUMMARY, is_ours,
@@ -94,13 +94,13 @@ fn leftovers(experiment: &Experiment) -> Vec<PathBuf> {
             if !file.is_result() || own.iter().any(|result| result.file == file.path) {
                 continue;
             }
-            let Ok(earlier) = RateResult::read(&file) else {
+            let Ok(earlier) = RunResult::read(&file) else {
                 continue;
             };
             // A subdirectory that the user has named is no part of this one's results.
-            let origin = Origin::of(&earlier.run);
+            let origin = Origin::of(&earlier.info);
             let belongs_here = place.is_empty() || origin.creator_of(output_dir, &place).is_some();
-            let differs = |result: &&RateResult| earlier.differs_from(&result.run).is_some();
+            let differs = |result: &&RunResult| earlier.differs_from(&result.info).is_some();
             if belongs_here && own.iter().all(differs) {
                 files.push(Path::new(&place).join(format!("{}.*", file.rate)));
             }

@@ -75,7 +75,8 @@ impl Files {
         step: &StepReport,
         timeline: &WholeTimeline,
     ) -> io::Result<()> {
-        let intervals = output::intervals_csv(&info.run.consumer_args.percentiles, &timeline.rows);
+        let intervals =
+            output::intervals_csv(&info.settings.consumer_args.percentiles, &timeline.rows);
         write_partial(&self.intervals, &intervals)?;
         if self.consumers.len() > 1 {
             self.write_merged_rows(&timeline.cumulative)?;

@@ -3,7 +3,7 @@
 
 use super::earlier::discard_partial;
 use super::{BenchError, Config, Recorder, Session};
-use crate::analysis::{Experiment, Figures, Finder, RateResult};
+use crate::analysis::{Experiment, Figures, Finder, RunResult};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Ending, InvocationKey, Record, RunState, SweepRecord};
 use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
@@ -175,10 +175,10 @@ fn other_plan(earlier: &Record, planned: &Record) -> Option<String> {
 }
 
 /// Makes the results of `config` part of the resumed bench, which has the result `example`.
-fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&RateResult>) {
+fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&RunResult>) {
     if let Some(example) = example {
-        config.info.begun.clone_from(&example.run.begun);
-        if example.run.invocation.is_none() {
+        config.info.begun.clone_from(&example.info.begun);
+        if example.info.invocation.is_none() {
             config.info.invocation = None;
         }
     }
@@ -190,13 +190,13 @@ fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&Ra
 
 /// Keeps the finished runs of a sweep, and returns their number. A rate that lacks some of its
 /// files is run again, unless it was lossy.
-fn keep_results(recorder: &mut Recorder, results: &[RateResult], config: &mut Config) -> usize {
+fn keep_results(recorder: &mut Recorder, results: &[RunResult], config: &mut Config) -> usize {
     let mut kept = 0;
     for finished in results {
         let lacks_files =
             is_asked_for(finished, config) && !finished.has_its_files(config.output.raw_output);
         if !lacks_files || finished.result.is_lossy() {
-            config.info.begun.clone_from(&finished.run.begun);
+            config.info.begun.clone_from(&finished.info.begun);
             config.rates.retain(|&rate| rate != finished.result.rate);
             recorder.add_result(config, &finished.result);
             kept += 1;
@@ -236,7 +236,7 @@ fn keep_losses(
 
 /// Rates that were measured with other settings can't be resumed. That is an error if one of them
 /// is asked for, and otherwise a new bench begins without them.
-fn is_resumable(finished: &[RateResult], config: &Config) -> Result<bool, Failure> {
+fn is_resumable(finished: &[RunResult], config: &Config) -> Result<bool, Failure> {
     let Some(Obstacle { problem, remedy }) = find_obstacle(finished, config) else {
         return Ok(true);
     };
@@ -249,7 +249,7 @@ fn is_resumable(finished: &[RateResult], config: &Config) -> Result<bool, Failur
     Ok(false)
 }
 
-fn is_asked_for(finished: &RateResult, config: &Config) -> bool {
+fn is_asked_for(finished: &RunResult, config: &Config) -> bool {
     config.rates.contains(&finished.result.rate)
 }
 
@@ -259,7 +259,7 @@ struct Obstacle {
     remedy: &'static str,
 }
 
-fn find_obstacle(finished: &[RateResult], config: &Config) -> Option<Obstacle> {
+fn find_obstacle(finished: &[RunResult], config: &Config) -> Option<Obstacle> {
     let directory = config.output.output_dir.display();
     let info = &config.info;
     if let Some(refit) = finished.iter().find_map(|rate| rate.refit_since(info)) {
@@ -276,8 +276,8 @@ fn find_obstacle(finished: &[RateResult], config: &Config) -> Option<Obstacle> {
 }
 
 /// Warns if another version of s3mq measured one of the finished rates.
-fn warn_of_other_version(finished: &[&RateResult], config: &Config) {
-    let mut versions = finished.iter().map(|rate| &rate.run.version);
+fn warn_of_other_version(finished: &[&RunResult], config: &Config) {
+    let mut versions = finished.iter().map(|rate| &rate.info.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {
         eprint_warning(&format!(
             "--resume keeps rates that s3mq {version} measured; leave it out to measure all with \

@@ -84,7 +84,7 @@ impl RoleProcess {
             has_ended: false,
             kind: role.kind,
             number: role.number,
-            assignment: role.info.run.assignment_of(role.number),
+            assignment: role.info.settings.assignment_of(role.number),
             is_ready: false,
             idle: IdleTimeout::new(ready_timeout(&role.info)),
             messages: 0,

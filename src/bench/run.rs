@@ -58,7 +58,7 @@ impl Run<'_> {
 
     /// Prepares the empty tables or Kafka topics of a rate, and returns their names.
     async fn prepare_topics(&self) -> Result<Vec<String>, BenchError> {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let topics = unless_stopped(self.stop, self.transport.prepare(run, self.rate)).await?;
         if self.config.output.keep_data && self.config.info.kafka.is_some() {
             // The user needs the topics' names, since they are random.
@@ -71,7 +71,7 @@ impl Run<'_> {
 
     /// Deletes the data of a finished rate.
     async fn clean_up_topics(&self) -> Result<(), BenchError> {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let cleaned = unless_stopped(self.stop, self.transport.clean_up(run, self.rate)).await;
         if matches!(cleaned, Err(BenchError::Interrupted)) {
             self.transport.abandon(run, self.rate).await;
@@ -84,7 +84,7 @@ impl Run<'_> {
         let config = self.config;
         let rate = self.rate;
         let directory = &config.output.output_dir;
-        let files = Files::new(directory, rate, config.info.run.all_consumers());
+        let files = Files::new(directory, rate, config.info.settings.all_consumers());
         earlier::discard_partial(directory, &[rate])?;
 
         let faults_before = self.transport.faults();
@@ -117,7 +117,7 @@ impl Run<'_> {
             }
         };
         if written.is_err() && !config.output.keep_data {
-            self.transport.abandon(&config.info.run, rate).await;
+            self.transport.abandon(&config.info.settings, rate).await;
         }
         written
     }

@@ -80,7 +80,11 @@ impl Session {
     /// Fails if the rates of `config` would harm anyone else's data.
     pub(super) async fn check_topics(&self, config: &Config) -> Result<(), BenchError> {
         let transport = &self.transports[config.transport_index];
-        unless_stopped(&self.stop, transport.check(&config.info.run, &config.rates)).await
+        unless_stopped(
+            &self.stop,
+            transport.check(&config.info.settings, &config.rates),
+        )
+        .await
     }
 
     /// Measures one rate.

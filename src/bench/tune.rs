@@ -49,7 +49,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let mut trial_seconds = 0.0;
     let mut longer_runs = 0;
     for config in configs {
-        trial_seconds += config.info.run.duration.as_f64();
+        trial_seconds += config.info.settings.duration.as_f64();
         if allows_longer_run(config, max_duration) {
             longer_runs += 1;
         }
@@ -69,7 +69,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
 /// Whether a longer run may follow an undecided trial with this configuration.
 fn allows_longer_run(config: &Config, max_duration: Seconds) -> bool {
     let has_objective = !RunContext::new(&config.info).objective.is_empty();
-    let run = &config.info.run;
+    let run = &config.info.settings;
     has_objective && max_duration > run.duration && run.consumer_pause.is_none()
 }
 
@@ -110,7 +110,7 @@ fn configs_for_interval(
         return Ok(configs);
     }
 
-    let run = &as_given.info.run;
+    let run = &as_given.info.settings;
     timing.group_commit = Some(!run.has_group_commit);
     if run.has_group_commit {
         if run.producers > run.tables {
@@ -170,7 +170,7 @@ impl Candidate {
         session: &mut Session,
         max_duration: Seconds,
     ) -> Result<(), Failure> {
-        let trial = &self.config.info.run;
+        let trial = &self.config.info.settings;
         let mut timing = Timing {
             commit_interval: trial.commit_interval,
             group_commit: Some(trial.has_group_commit),

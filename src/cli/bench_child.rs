@@ -98,7 +98,7 @@ async fn preload(role: &Role, connect: Connect<'_, Table>) -> Result<Exit, Failu
     let Process { stop, quiet, .. } = Process::in_bench()?;
     let work = async {
         let mut queue = connect.await?.queue;
-        let run = &role.info.run;
+        let run = &role.info.settings;
         if run.client == Client::Deltalake {
             queue = queue.for_deltalake(run.checkpoint_interval);
         }

@@ -26,7 +26,7 @@ pub(crate) fn add_costs(
 /// Adds what the priced store would charge beyond the measured bill, unless `step` has that.
 pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
     // These additions are calculated from the requests that s3mq's own client would send.
-    if info.run.client.ages() {
+    if info.settings.client.ages() {
         return;
     }
 

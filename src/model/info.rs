@@ -67,7 +67,7 @@ pub(crate) struct RunInfo {
     pub(crate) deadlines: Deadlines,
     /// The options of each rate.
     #[serde(flatten)]
-    pub(crate) run: RunSettings,
+    pub(crate) settings: RunSettings,
     /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and
     /// `measured_seconds` were only limits. The producers' `sending_seconds` is its length.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -171,10 +171,10 @@ impl RunInfo {
         given_poll_interval_ms: Option<u64>,
     ) -> Result<Self, FlagConflict> {
         let mut info = self.clone();
-        info.run = info.run.resolve(timing, self.transport())?;
+        info.settings = info.settings.resolve(timing, self.transport())?;
         let poll = info
             .poll
-            .polling(info.run.commit_interval, given_poll_interval_ms);
+            .polling(info.settings.commit_interval, given_poll_interval_ms);
         info.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
         Ok(info)
     }
@@ -190,7 +190,7 @@ impl RunInfo {
     /// The client of the tables; `None` for Kafka, which has no tables.
     pub(crate) fn client(&self) -> Option<Client> {
         match self.transport() {
-            TransportKind::Delta => Some(self.run.client),
+            TransportKind::Delta => Some(self.settings.client),
             TransportKind::Kafka => None,
         }
     }
@@ -205,7 +205,7 @@ impl RunInfo {
         let ms = self.poll_interval_ms.round();
         let is_whole = (self.poll_interval_ms - ms).abs() < 1e-3;
         let given_ms = is_whole.then_some(ms as u64);
-        self.poll.polling(self.run.commit_interval, given_ms)
+        self.poll.polling(self.settings.commit_interval, given_ms)
     }
 
     /// The time between two polls of a consumer while no messages are sent.
@@ -237,18 +237,18 @@ impl RunInfo {
     /// is longer than the commit interval. Full files are committed before the interval is over, if
     /// the store is fast enough.
     pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
-        let CommitInterval::Ms(interval_ms) = self.run.commit_interval else {
+        let CommitInterval::Ms(interval_ms) = self.settings.commit_interval else {
             return None;
         };
         let bytes_per_second =
-            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.run.producers);
-        let ms = self.run.client.max_batch_bytes() as f64 / bytes_per_second * 1e3;
+            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.settings.producers);
+        let ms = self.settings.client.max_batch_bytes() as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
 
     /// Mean size of a message's key, in bytes.
     pub(crate) fn mean_key_bytes(&self) -> f64 {
-        self.run.keys().map_or(0.0, |keys| keys.mean_bytes())
+        self.settings.keys().map_or(0.0, |keys| keys.mean_bytes())
     }
 
     /// How many bytes an average message counts towards a full data file.

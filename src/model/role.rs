@@ -111,7 +111,7 @@ const READY_TIMEOUT_PER_VERSION: Duration = Duration::from_millis(1);
 /// The timeout for a process to report that it is ready. It includes the stall timeout, so that an
 /// unresponsive store makes the process fail first, with a more specific error.
 pub(crate) fn ready_timeout(info: &RunInfo) -> Duration {
-    let preloaded = u32::try_from(info.run.preload_versions).unwrap_or(u32::MAX);
+    let preloaded = u32::try_from(info.settings.preload_versions).unwrap_or(u32::MAX);
     READY_TIMEOUT
         + READY_TIMEOUT_PER_VERSION * preloaded
         + info.deadlines.requests.stall_timeout_seconds.as_duration()
@@ -140,12 +140,12 @@ impl Role {
     }
 
     pub(crate) fn name(&self) -> String {
-        self.kind.name_in(&self.info.run, self.number)
+        self.kind.name_in(&self.info.settings, self.number)
     }
 
     /// The subscription that this consumer reads.
     fn subscription(&self) -> Option<Subscribed> {
-        let run = &self.info.run;
+        let run = &self.info.settings;
         let group = run.assignment_of(self.number).group;
         let options = run.subscription.each().nth(group)?;
         options.settings(Default::default())
@@ -153,7 +153,7 @@ impl Role {
 
     /// The number of this role's table or topic, from 1.
     pub(crate) fn table(&self) -> u16 {
-        self.info.run.table_of(self.number)
+        self.info.settings.table_of(self.number)
     }
 
     /// The payload file on this host, if the bench has one.
@@ -168,7 +168,7 @@ impl Role {
     /// The settings of this role as a producer. Reads the payload file.
     pub(crate) fn producer(&self) -> Result<ProducerSettings, Failure> {
         let info = &self.info;
-        let run = &info.run;
+        let run = &info.settings;
         let schedule = self.schedule();
         refuse_empty_schedule(schedule)?;
 
@@ -217,7 +217,7 @@ impl Role {
     /// The schedule that all producers have in common, with the subset of its messages that this
     /// producer sends.
     fn schedule(&self) -> Schedule {
-        let run = &self.info.run;
+        let run = &self.info.settings;
         let seed = run.seed;
         let share = Share::new(self.number, run.producers);
         Schedule::Paced {
@@ -231,7 +231,7 @@ impl Role {
 
     /// The settings of this role as a consumer.
     pub(crate) fn consumer(&self) -> ConsumerSettings {
-        let run = &self.info.run;
+        let run = &self.info.settings;
         let tables = run.tables;
         let messages_per_second = self.rate.per_second() / f64::from(tables);
         // The consumer's timeouts are disabled. The bench stops the consumer instead, because only
@@ -276,7 +276,7 @@ impl Role {
         if self.number != 1 {
             return None;
         }
-        let run = &self.info.run;
+        let run = &self.info.settings;
         let length = run.consumer_pause?;
         let warmup_seconds = run.warmup_seconds;
         let after_seconds = warmup_seconds + (run.measured_seconds - length.as_f64()) / 2.0;

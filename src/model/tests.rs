@@ -67,7 +67,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
             .as_secs_f64()
             * 1e3,
         notifications: poll.uses_notifications(),
-        run,
+        settings: run,
         message,
         compression_ratio: compressibility.compression_ratio,
         payload_file: None,

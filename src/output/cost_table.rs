@@ -15,11 +15,11 @@ pub(super) const NO_NAT: &str =
 /// A table of each rate's requests per second, and of the data it would store in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let table = text_table(steps.iter().map(|step| footprint_row(info, step)), &[]);
-    if info.run.client.ages() {
+    if info.settings.client.ages() {
         return format!("at each run's pace:\n{table}");
     }
 
-    let retention_seconds = info.run.retention.map(Seconds::as_f64);
+    let retention_seconds = info.settings.retention.map(Seconds::as_f64);
     let when = Stored::retention_phrase(retention_seconds);
     let note = billed_at(info.average_rate);
     format!("in production, {when}:\n{table}{note}\n")
@@ -64,9 +64,9 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
 }
 
 fn cost_heading(info: &RunInfo) -> String {
-    let producers = info.run.producers;
-    let consumers = info.run.all_consumers();
-    let pace = if info.run.client.ages() {
+    let producers = info.settings.producers;
+    let consumers = info.settings.all_consumers();
+    let pace = if info.settings.client.ages() {
         " at each run's pace,"
     } else {
         ""
@@ -164,7 +164,7 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     };
 
     let mut text = String::new();
-    if let Some(retention) = info.run.retention {
+    if let Some(retention) = info.settings.retention {
         let days = (retention.as_f64() + DELETED_FILE_RETENTION.as_f64()) / 86_400.0;
         text.push_str(&format!(
             "storage covers {days:.1} days, since data files are deleted a day after --retention \
@@ -177,7 +177,7 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
             "the machines of the store cost {usd} a month, whatever their load\n"
         ));
     }
-    if info.run.producers == 1 && info.run.all_consumers() == 1 {
+    if info.settings.producers == 1 && info.settings.all_consumers() == 1 {
         text.push_str("to measure the cost of more clients, give --producers and --consumers\n");
     }
     if let Some(bill) = last_step.bill {

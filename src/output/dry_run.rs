@@ -158,12 +158,16 @@ impl DryRun<'_> {
 
 impl Plan {
     fn retention_seconds(&self) -> Option<f64> {
-        self.info.run.retention.map(Seconds::as_f64)
+        self.info.settings.retention.map(Seconds::as_f64)
     }
 
     /// Whether the bench has too many processes for one host, and no workers.
     fn lacks_workers(&self) -> bool {
-        let fits_one_host = self.info.run.check_processes(MAX_LOCAL_PROCESSES).is_ok();
+        let fits_one_host = self
+            .info
+            .settings
+            .check_processes(MAX_LOCAL_PROCESSES)
+            .is_ok();
         !fits_one_host && self.info.workers.is_none()
     }
 

@@ -28,7 +28,7 @@ pub(crate) fn details(results: &ResultSet) -> String {
         parts.push(runs_table(&runs));
     }
     for (sweep, steps) in sweeps.iter().zip(&runs) {
-        let tables = render_sweep(&sweep.rates[0].run, steps);
+        let tables = render_sweep(&sweep.rates[0].info, steps);
         parts.push(sweep.name_of(sweeps, &tables));
         parts.push(failed_assertions(&sweep.context.objective, steps).join("\n"));
     }
@@ -37,10 +37,10 @@ pub(crate) fn details(results: &ResultSet) -> String {
 
 /// The tables and notes of one sweep.
 pub(crate) fn render_sweep(info: &RunInfo, steps: &[StepReport]) -> String {
-    let mut parts = vec![rate_table(info, steps) + &process_table(&info.run, steps)];
+    let mut parts = vec![rate_table(info, steps) + &process_table(&info.settings, steps)];
     if steps.iter().all(StepReport::has_store) {
         parts.extend([
-            log_age_table(info.run.preload_versions, steps),
+            log_age_table(info.settings.preload_versions, steps),
             footprint_table(info, steps),
             cost_table(info, steps),
         ]);
@@ -196,7 +196,7 @@ pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
 }
 
 fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
-    let info = &sweep.rates[0].run;
+    let info = &sweep.rates[0].info;
     let mut line = format!("{name}: {}", info.store);
     if let Some(server) = &sweep.first().producer.store_server {
         line.push_str(&format!(" ({server})"));
@@ -231,7 +231,7 @@ fn describe_workload(info: &RunInfo) -> String {
         Some(_) => format!("rows of {} bytes as JSON", info.message.bytes()),
         None => format!("messages of {} bytes", info.message.bytes()),
     };
-    let run = &info.run;
+    let run = &info.settings;
     let mut text = format!(
         "{messages}, producers: {}, consumers: {}",
         run.producers, run.consumers

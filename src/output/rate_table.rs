@@ -32,7 +32,7 @@ pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
         }
     }
     // Only s3mq's own client can use notifications.
-    if info.run.client == Client::S3mq
+    if info.settings.client == Client::S3mq
         && let Some(line) = discovery_line(steps)
     {
         text.push_str(&line);
@@ -49,7 +49,11 @@ fn heading(info: &RunInfo, steps: &[StepReport]) -> String {
     let messages = describe_messages(info);
     let settings = match &info.kafka {
         Some(kafka) => kafka_settings(kafka),
-        None => format!("{}, client {}", describe_commits(info), info.run.client),
+        None => format!(
+            "{}, client {}",
+            describe_commits(info),
+            info.settings.client
+        ),
     };
     format!("{store}, {messages}, {settings}, begun {}:\n", info.begun)
 }
@@ -68,12 +72,12 @@ fn describe_messages(info: &RunInfo) -> String {
 }
 
 fn describe_commits(info: &RunInfo) -> String {
-    let together = if info.run.has_group_commit {
+    let together = if info.settings.has_group_commit {
         " of all producers together"
     } else {
         ""
     };
-    match info.run.commit_interval {
+    match info.settings.commit_interval {
         CommitInterval::Ms(ms) => format!("a commit{together} every {ms} ms"),
         CommitInterval::Auto => format!("commits{together} as fast as the store takes them"),
     }
@@ -135,7 +139,7 @@ fn consumer_gets(step: &StepReport) -> u64 {
 /// The notes on one rate that go below the table.
 fn rate_notes(info: &RunInfo, step: &StepReport) -> Vec<String> {
     let mut notes = notes(step);
-    if info.run.consumer_pause.is_some() {
+    if info.settings.consumer_pause.is_some() {
         notes.extend(pause_notes(step));
     }
     if let Some(ms) = info.full_file_ms(step.rate) {

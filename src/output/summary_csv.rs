@@ -236,7 +236,7 @@ fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
 fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let latency = step.consumer.latency.as_ref();
     row.count("measured", latency.map_or(0, |latency| latency.count));
-    for percentile in info.run.consumer_args.percentiles.iter() {
+    for percentile in info.settings.consumer_args.percentiles.iter() {
         let measured = &step.consumer.percentiles;
         let value = measured.iter().find(|value| value.percentile == percentile);
         row.time_us(&format!("p{percentile}"), value.map(|value| value.us));
@@ -314,7 +314,7 @@ fn add_memory_and_stalls(row: &mut SummaryRow, step: &StepReport) {
 }
 
 fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
-    let run = &info.run;
+    let run = &info.settings;
     row.text("store", &info.store);
     row.text("begun", &info.begun);
     row.count("producers", run.producers.into());
@@ -390,7 +390,7 @@ fn add_bill_and_objective(
     context: &RunContext,
     step: &StepReport,
 ) {
-    let subscriptions = info.run.subscription.names().count();
+    let subscriptions = info.settings.subscription.names().count();
     let billed_rate = context.deployment.billed_rate(step.rate).per_second();
     row.count("subscriptions", subscriptions as u64);
     row.rate("billed_rate", Some(billed_rate));

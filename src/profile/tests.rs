@@ -798,7 +798,7 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
             }
         }
 
-        let run = crate::model::tests::info_of(&flags).run;
+        let run = crate::model::tests::info_of(&flags).settings;
         assert_eq!(
             run.check_processes(crate::model::config::MAX_LOCAL_PROCESSES),
             Ok(())

@@ -194,7 +194,7 @@ impl<'a> Focus<'a> {
         // A shorter commit interval isn't suggested if the objective is met, because the only
         // advice in that case is how to save money. It wouldn't help if files are full earlier,
         // or if producers race for the same versions, since they would then race more often.
-        let run = &self.sweep.info().run;
+        let run = &self.sweep.info().settings;
         let has_races = run.producers > run.tables && !run.has_group_commit;
         let may_shorten = !meets_objective
             && !has_races

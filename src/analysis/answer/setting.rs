@@ -30,7 +30,7 @@ impl ResultSet {
     pub(crate) fn origins(&self) -> Vec<String> {
         let mut origins = Vec::new();
         for rate in self.sweeps.iter().flat_map(|sweep| &sweep.rates) {
-            let origin = origin(&rate.run);
+            let origin = origin(&rate.info);
             if !origins.contains(&origin) {
                 origins.push(origin);
             }
@@ -79,7 +79,7 @@ fn workload(sweeps: &[Sweep]) -> String {
 
     let mut all_roles: Vec<_> = sweeps
         .iter()
-        .map(|sweep| roles_in_words(&sweep.rates[0].run))
+        .map(|sweep| roles_in_words(&sweep.rates[0].info))
         .collect();
     all_roles.dedup();
     if let [roles] = all_roles.as_slice() {
@@ -98,8 +98,8 @@ fn workload(sweeps: &[Sweep]) -> String {
 }
 
 pub(super) fn roles_in_words(info: &RunInfo) -> String {
-    let producers = counted(info.run.producers.into(), "producer");
-    let consumers = counted(info.run.all_consumers().into(), "consumer");
+    let producers = counted(info.settings.producers.into(), "producer");
+    let consumers = counted(info.settings.all_consumers().into(), "consumer");
     format!("{producers}, {consumers}")
 }
 

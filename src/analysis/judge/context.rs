@@ -95,14 +95,14 @@ impl RunContext {
             deployment,
             kafka_side: KafkaSide::new(info),
             kafka_runs: Vec::new(),
-            interval_ms: match info.run.commit_interval {
+            interval_ms: match info.settings.commit_interval {
                 CommitInterval::Ms(ms) => Some(ms),
                 CommitInterval::Auto => None,
             },
-            has_bursts: info.run.arrival == Arrival::Burst,
-            warmup_seconds: info.run.warmup_seconds,
-            planned_seconds: info.run.duration.as_f64(),
-            may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
+            has_bursts: info.settings.arrival == Arrival::Burst,
+            warmup_seconds: info.settings.warmup_seconds,
+            planned_seconds: info.settings.duration.as_f64(),
+            may_run_auto: !info.until_decided && info.settings.consumer_pause.is_none(),
             info_on_store: info.kafka.is_none().then(|| Arc::new(info.clone())),
         }
     }

@@ -16,7 +16,7 @@ impl RunContext {
 pub(crate) fn unify(sweeps: &mut [Sweep]) {
     let has_dollars = sweeps.iter().any(|sweep| {
         let server = sweep.first().producer.store_server.as_deref();
-        sweep.context.shows_dollars() || !is_unpriced(&sweep.rates[0].run, server)
+        sweep.context.shows_dollars() || !is_unpriced(&sweep.rates[0].info, server)
     });
     if has_dollars {
         for sweep in sweeps {

@@ -107,8 +107,8 @@ fn phrase(setting: &str, sweep: &Sweep) -> Phrase {
             format!("1 {}", setting.trim_end_matches('s'))
         }
         "producers" | "consumers" | "tables" | "keys" => format!("{value} {setting}"),
-        "autocommit_duration_ms" => interval_name(info.run.commit_interval),
-        "seconds_to_stream" => format!("runs of {} s", info.run.duration),
+        "autocommit_duration_ms" => interval_name(info.settings.commit_interval),
+        "seconds_to_stream" => format!("runs of {} s", info.settings.duration),
         "message_bytes" => format!("{} bytes", grouped(info.message.bytes() as u64)),
         "store" => match &info.store_model {
             Some(model) => format!("modelled {}", model.name),

@@ -96,7 +96,8 @@ fn are_two_transports(sweeps: &[Sweep]) -> bool {
     let [a, b] = sweeps else {
         return false;
     };
-    a.first().transport != b.first().transport && is_same_workload(&a.rates[0].run, &b.rates[0].run)
+    a.first().transport != b.first().transport
+        && is_same_workload(&a.rates[0].info, &b.rates[0].info)
 }
 
 /// Whether the sweeps all ran the same single rate, and differ only in how they commit.

@@ -8,7 +8,7 @@ use crate::analysis::judge::assessment::{Decision, OpenReason};
 use crate::analysis::judge::context::{RunContext, interval_name, parse_conditions};
 use crate::analysis::judge::search::{Found, Search};
 use crate::analysis::results::experiment::Experiment;
-use crate::analysis::results::rate_result::RateResult;
+use crate::analysis::results::run_result::RunResult;
 use crate::analysis::results::sweep::StoredSweep;
 use crate::model::info::RunInfo;
 use crate::model::record::Record;
@@ -31,9 +31,9 @@ pub(crate) struct Sweep {
     pub(crate) family: usize,
     /// The results that an answer shows, lowest rate first; never empty. They include the figures
     /// so far of an interrupted run.
-    pub(crate) rates: Vec<RateResult>,
+    pub(crate) rates: Vec<RunResult>,
     /// The finished runs alone, for gates.
-    pub(crate) finished: Vec<RateResult>,
+    pub(crate) finished: Vec<RunResult>,
     pub(crate) context: RunContext,
     /// What a search for the capacity has found.
     pub(crate) capacity: Option<Found>,
@@ -66,7 +66,7 @@ impl Sweep {
     }
 
     /// A sweep of these finished runs, still without names. There must be at least one.
-    pub(crate) fn new(rates: Vec<RateResult>) -> Self {
+    pub(crate) fn new(rates: Vec<RunResult>) -> Self {
         let highest = &rates[rates.len() - 1];
         Self {
             directory: PathBuf::new(),
@@ -74,7 +74,7 @@ impl Sweep {
             label: None,
             set: String::new(),
             family: 0,
-            context: RunContext::new(&highest.run),
+            context: RunContext::new(&highest.info),
             finished: rates.clone(),
             rates,
             capacity: None,
@@ -114,7 +114,7 @@ impl Sweep {
 
     /// The settings of the lowest rate.
     pub(crate) fn info(&self) -> &RunInfo {
-        &self.rates[0].run
+        &self.rates[0].info
     }
 
     /// The name that this sweep shares with its repetitions: that of its set, followed by its

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::rate_result::RateResult;
+use crate::analysis::results::run_result::RunResult;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::variant::sort_by_variant;
 
@@ -35,7 +35,7 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
 }
 
 /// Adds a rate to `sweep`, unless the sweep has a worse run of that rate.
-pub(super) fn keep_worse(sweep: &mut Sweep, rate: RateResult) {
+pub(super) fn keep_worse(sweep: &mut Sweep, rate: RunResult) {
     let place = sweep
         .rates
         .binary_search_by_key(&rate.result.rate, |kept| kept.result.rate);

@@ -27,13 +27,13 @@ impl Workload {
         let mut workload = Self {
             bytes: info.mean_message_bytes().round() as u64,
             is_rows: info.rows.is_some(),
-            has_group_commit: info.run.has_group_commit,
+            has_group_commit: info.settings.has_group_commit,
             client: info.client(),
             ..Self::default()
         };
         match &info.kafka {
             Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
-            None => workload.interval = Some(info.run.commit_interval),
+            None => workload.interval = Some(info.settings.commit_interval),
         }
         workload
     }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::analysis::results::rate_result::read_csv;
 use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::run_result::read_csv;
 use crate::files::ownership::{SEARCH, is_ours};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;

@@ -2,8 +2,8 @@
 
 pub(super) mod attempt;
 pub(crate) mod experiment;
-pub(super) mod rate_result;
 pub(super) mod read_error;
+pub(super) mod run_result;
 pub(super) mod settings;
 pub(super) mod sweep;
 pub(crate) mod timeline;

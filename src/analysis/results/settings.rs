@@ -103,7 +103,7 @@ impl Settings {
         };
         // The measured time is derived from other settings. A difference is reported for those
         // settings instead, because they are more familiar to the user.
-        self.info.run.measured_seconds = 0.0;
+        self.info.settings.measured_seconds = 0.0;
         self.server = None;
     }
 
@@ -118,7 +118,7 @@ impl Settings {
         self.clear_incidental();
         let info = &mut self.info;
         info.broker_usd_per_month = None;
-        info.run.consumer_args.percentiles = Default::default();
+        info.settings.consumer_args.percentiles = Default::default();
         if let Some(faults) = &mut info.faults {
             // Only the fault rules count, not the file or flag that they came from.
             faults.file = Default::default();
@@ -131,14 +131,14 @@ impl Settings {
     pub(crate) fn retain_untuned(&mut self) {
         self.retain_comparable();
         let info = &mut self.info;
-        info.run.commit_interval = CommitInterval::DEFAULT;
-        info.run.has_group_commit = false;
+        info.settings.commit_interval = CommitInterval::DEFAULT;
+        info.settings.has_group_commit = false;
         info.poll_interval_ms = 0.0;
-        info.run.warmup_seconds = 0.0;
-        info.run.measured_seconds = 0.0;
+        info.settings.warmup_seconds = 0.0;
+        info.settings.measured_seconds = 0.0;
 
         // The duration may differ, because the run that confirms an interval is longer.
-        info.run.duration = MAX_UNTIL_DECIDED;
+        info.settings.duration = MAX_UNTIL_DECIDED;
         info.until_decided = false;
     }
 
@@ -186,7 +186,7 @@ impl Settings {
 
     /// Rounds the warm-up up to whole commit intervals.
     fn round_warmup(&mut self) {
-        let run = &mut self.info.run;
+        let run = &mut self.info.settings;
         let interval = run.commit_interval.as_duration().as_secs_f64();
         run.warmup_seconds = (run.warmup_seconds / interval - 1e-9).ceil() * interval;
     }
@@ -309,7 +309,7 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
 
 /// Whether the user has chosen none of the [`SETTINGS_OF_A_CLIENT`].
 fn has_defaults_of_client(info: &RunInfo) -> bool {
-    if info.run.given_checkpoint_interval().is_some() {
+    if info.settings.given_checkpoint_interval().is_some() {
         return false;
     }
     match info.client() {
@@ -319,7 +319,7 @@ fn has_defaults_of_client(info: &RunInfo) -> bool {
             info.polling()
                 == info
                     .poll
-                    .polling(info.run.commit_interval, given_interval_ms)
+                    .polling(info.settings.commit_interval, given_interval_ms)
         }
         None => true,
     }
@@ -368,14 +368,15 @@ pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
     let records = |info: &RunInfo| info.payload_file.as_ref().map(|file| file.records);
     let same_messages = a.message.bytes() == b.message.bytes()
         && records(a) == records(b)
-        && a.run.key_count == b.run.key_count
+        && a.settings.key_count == b.settings.key_count
         && a.compression_ratio == b.compression_ratio;
-    let same_schedule = a.run.arrival == b.run.arrival && a.average_rate == b.average_rate;
-    let same_roles = a.run.producers == b.run.producers
-        && a.run.consumers == b.run.consumers
-        && a.run.tables == b.run.tables;
-    let subscriptions_of_a: BTreeSet<_> = a.run.subscription.names().collect();
-    let subscriptions_of_b: BTreeSet<_> = b.run.subscription.names().collect();
+    let same_schedule =
+        a.settings.arrival == b.settings.arrival && a.average_rate == b.average_rate;
+    let same_roles = a.settings.producers == b.settings.producers
+        && a.settings.consumers == b.settings.consumers
+        && a.settings.tables == b.settings.tables;
+    let subscriptions_of_a: BTreeSet<_> = a.settings.subscription.names().collect();
+    let subscriptions_of_b: BTreeSet<_> = b.settings.subscription.names().collect();
 
     same_messages && same_schedule && same_roles && subscriptions_of_a == subscriptions_of_b
 }
@@ -466,7 +467,7 @@ mod tests {
     fn a_setting_is_shown_without_the_noise_of_its_calculation() {
         for (seconds, shown) in [(0.1 + 0.2, "0.3"), (86_400.0, "86400"), (4e-7, "0.0000004")] {
             let mut info = info_of("");
-            info.run.warmup_seconds = seconds;
+            info.settings.warmup_seconds = seconds;
             assert_eq!(Settings::planned(&info).by_name()["warmup_seconds"], shown);
         }
     }

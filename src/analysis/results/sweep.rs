@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::rate_result::mixed_setting;
+use super::run_result::mixed_setting;
 use super::settings::quoted_name;
 use crate::analysis::results::attempt::Attempt;
-use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::run_result::RunResult;
 use crate::files::ownership::RateFile;
 use crate::model::record::{CommandKind, Record, RunState, SweepRecord};
 use crate::model::units::Rate;
@@ -16,9 +16,9 @@ pub(crate) struct StoredSweep {
     pub(crate) directory: PathBuf,
     /// The longest run of each rate, lowest rate first; never empty. They include the figures so
     /// far of an interrupted run.
-    pub(crate) rates: Vec<RateResult>,
+    pub(crate) rates: Vec<RunResult>,
     /// The finished runs alone.
-    pub(crate) finished: Vec<RateResult>,
+    pub(crate) finished: Vec<RunResult>,
     pub(crate) has_interrupted_run: bool,
     /// The runs of a search for the capacity; empty for any other command.
     pub(crate) attempts: Vec<Attempt>,
@@ -44,7 +44,7 @@ impl StoredSweep {
             .filter(|file| file.is_json && file.path.is_file())
         {
             let is_expected = !file.is_partial && planned.has_run(file.rate, RunState::Finished);
-            let rate = match RateResult::read(file) {
+            let rate = match RunResult::read(file) {
                 Ok(rate) if rate.invocation_key() == record.invocation => rate,
                 Err(error) if is_expected => return Err(error),
                 // The file is of another command or of the user, or it is partial and truncated.
@@ -114,13 +114,10 @@ impl StoredSweep {
 
 /// The finished runs and the interrupted one, lowest rate first. Of two runs of the same rate,
 /// the longer counts.
-fn longest_of_each_rate(
-    finished: &[RateResult],
-    interrupted: Option<RateResult>,
-) -> Vec<RateResult> {
+fn longest_of_each_rate(finished: &[RunResult], interrupted: Option<RunResult>) -> Vec<RunResult> {
     let mut rates = finished.to_vec();
     rates.extend(interrupted);
-    let seconds = |rate: &RateResult| rate.result.producer.sending_seconds;
+    let seconds = |rate: &RunResult| rate.result.producer.sending_seconds;
     rates.sort_by(|a, b| seconds(b).total_cmp(&seconds(a)));
     rates.sort_by_key(|rate| rate.result.rate);
     rates.dedup_by_key(|rate| rate.result.rate);

@@ -41,7 +41,7 @@ fn leases_are_billed_apart_from_data() {
     finished.has_about("/bill/parts/data", 2.0 * PUT + 4.0 * GET, 0.1);
     finished.has_about("/bill/parts/commits", 2.0 * PUT, 0.02);
     finished.has("/bill/parts/finding_commits", 3.8 * GET..=30.0 * GET);
-    let load = bench.info.run.subscription.requests_per_second(2);
+    let load = bench.info.settings.subscription.requests_per_second(2);
     finished.has_about(
         "/bill/parts/subscriptions",
         (load.puts + load.lists) * PUT + load.gets * GET,
@@ -57,7 +57,7 @@ fn leases_are_billed_apart_from_data() {
 fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     let mut bench = Bench::at(10, "--seconds-to-stream 4 --autocommit-duration-ms 500");
     let plain = bench.run().number("/bill/usd_per_month");
-    bench.info.run.retention = "7d".parse().ok();
+    bench.info.settings.retention = "7d".parse().ok();
     bench.info.objective = vec![format!("cost<{}", plain + 2.0)];
     let finished = bench.run();
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());
@@ -70,7 +70,7 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
 /// while.
 async fn idle_load(bench: &Bench) -> Load {
     let (_server, config) = bench.serve().await;
-    let run = &bench.info.run;
+    let run = &bench.info.settings;
     let producer = Box::pin(connect(&config).await.producer().keys(false).open())
         .await
         .unwrap();

@@ -41,10 +41,10 @@ fn run_command(
     s3mq_testkit::run(async {
         let mut session = Session {
             given_timing: Timing {
-                duration: config.info.run.duration,
-                warmup_seconds: Some(config.info.run.warmup_seconds),
-                commit_interval: config.info.run.commit_interval,
-                group_commit: Some(config.info.run.has_group_commit),
+                duration: config.info.settings.duration,
+                warmup_seconds: Some(config.info.settings.warmup_seconds),
+                commit_interval: config.info.settings.commit_interval,
+                group_commit: Some(config.info.settings.has_group_commit),
             },
             given_poll_interval_ms: None,
 

@@ -82,7 +82,7 @@ pub(crate) async fn run_sweep(
     let mut console = Console::new(quiet);
     let mut recorder = Recorder::new(CommandKind::Bench, config, None, str::to_owned);
     let running = async {
-        unless_stopped(stop, transport.check(&config.info.run, &config.rates)).await?;
+        unless_stopped(stop, transport.check(&config.info.settings, &config.rates)).await?;
         for &rate in &config.rates {
             let run = run::Run {
                 config,
@@ -314,7 +314,7 @@ async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the
                     // The consumer has received nothing.
                     memory = Memory::default();
                     memory
-                        .prepare(&actor.role.info.run, actor.role.rate)
+                        .prepare(&actor.role.info.settings, actor.role.rate)
                         .await
                         .unwrap();
                 }

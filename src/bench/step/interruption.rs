@@ -35,7 +35,7 @@ impl Step<'_> {
         state: &mut StepState,
         anchor: &Anchor,
     ) -> Result<(), BenchError> {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let lead = self.launcher.start_lead();
         let Some(seconds) = state.elapsed_seconds(anchor) else {
             return Err(BenchError::Interrupted);

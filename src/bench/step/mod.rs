@@ -139,7 +139,7 @@ impl Step<'_> {
         anchor: &Anchor,
         first_versions: &[u64],
     ) -> Result<StepState, BenchError> {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let producers: Vec<_> = (1..=run.producers)
             .map(|number| self.role(Kind::Producer, number, anchor, first_versions))
             .collect();
@@ -166,7 +166,7 @@ impl Step<'_> {
     /// Describes the work of one process. `first_versions` is the result of [`Self::preload`].
     fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[u64]) -> Role {
         let info = &self.config.info;
-        let table_index = usize::from(info.run.table_of(number)) - 1;
+        let table_index = usize::from(info.settings.table_of(number)) - 1;
         Role {
             kind,
             number,
@@ -268,7 +268,7 @@ impl Step<'_> {
             return None;
         }
         let objective = RunContext::new(info).objective;
-        let commit_interval = info.run.commit_interval.as_duration();
+        let commit_interval = info.settings.commit_interval.as_duration();
         Some(StoppingRule::new(&objective, self.rate, commit_interval))
     }
 
@@ -318,7 +318,7 @@ impl Step<'_> {
     }
 
     fn show_progress(&mut self, state: &StepState, anchor: &Anchor) {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let interval_seconds = run.timeline_interval.as_f64();
         // After the end of the schedule, only the count of messages shows the progress, because the
         // timeline's last row is stale.
@@ -371,7 +371,7 @@ impl Step<'_> {
     /// Chooses when the schedule starts, in Unix microseconds.
     fn schedule_start_us(&self, anchor: &Anchor) -> i64 {
         let earliest_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let interval = run.commit_interval.as_duration();
         if !run.has_group_commit || interval > run.duration.as_duration() {
             return earliest_us;
@@ -385,7 +385,7 @@ impl Step<'_> {
 
     /// When the first message is due, in microseconds since the start of the schedule.
     fn first_arrival_us(&self) -> i64 {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let messages = self.rate.messages_in(run.duration).max(1);
         let arrivals = Arrivals::new(self.rate, messages, run.arrival, run.seed, Share::WHOLE);
         arrivals.next.us
@@ -406,7 +406,7 @@ impl Step<'_> {
         let Some(rule) = stopping_rule else {
             return;
         };
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let trend = || match state.trend(run) {
             Trend::Level if state.timeline.is_stalled() => Trend::Unknown,
             trend => trend,

@@ -17,7 +17,7 @@ impl Step<'_> {
     /// Returns the version that the consumers of each table start at. Without a preload, the list
     /// is empty.
     pub(super) async fn preload(&mut self) -> Result<Vec<u64>, BenchError> {
-        let versions = self.config.info.run.preload_versions;
+        let versions = self.config.info.settings.preload_versions;
         if versions == 0 {
             return Ok(Vec::new());
         }

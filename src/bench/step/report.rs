@@ -33,7 +33,7 @@ impl Step<'_> {
         hosts: RateHosts,
     ) -> Option<Measurement> {
         let info = &self.config.info;
-        let run = &info.run;
+        let run = &info.settings;
         // These figures are taken first, because `sum_up` consumes the state.
         let latency_shift = state.latency_shift(run);
         let loads_in_thirds = state.roles.loads_in_thirds();
@@ -83,7 +83,7 @@ impl Step<'_> {
 
     /// Makes a report with the totals of all processes, and with the verdict.
     fn sum_up(&self, state: StepState, anchor: &Anchor, hosts: &RateHosts) -> Option<Measurement> {
-        let run = &self.config.info.run;
+        let run = &self.config.info.settings;
         let trend = state.trend(run);
         let lost_leases = state.roles.lost_leases();
         let loads = state.roles.loads();

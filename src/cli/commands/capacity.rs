@@ -57,16 +57,20 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
     }
 
     let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
-    let capacity = Capacity::new(&setup.config().info.run, args.max_seconds, |duration| {
-        let limits = [args.max_rate, setup.args().max_rate_in_memory(duration)];
-        limits.into_iter().flatten().min()
-    })?;
+    let capacity = Capacity::new(
+        &setup.config().info.settings,
+        args.max_seconds,
+        |duration| {
+            let limits = [args.max_rate, setup.args().max_rate_in_memory(duration)];
+            limits.into_iter().flatten().min()
+        },
+    )?;
     let conditions = args.objective.only_for_all_rates();
-    conditions.check(&setup.config().info.run, &[capacity.first])?;
+    conditions.check(&setup.config().info.settings, &[capacity.first])?;
     setup.set_goals(&[capacity.first], &conditions);
     let objective = conditions.all();
     if setup.args().transport.has_delta() {
-        Capacity::check(&objective, &setup.config().info.run)?;
+        Capacity::check(&objective, &setup.config().info.settings)?;
     }
 
     let printer = CapacityPrinter {

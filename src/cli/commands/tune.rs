@@ -90,7 +90,7 @@ pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Fa
     // A variable may have the list of a bench, which would make variants.
     args.setup.run.commit_intervals = args.setup.run.commit_intervals.longest().into();
     let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
-    let run = setup.config().info.run.clone();
+    let run = setup.config().info.settings.clone();
     // The objective is checked against the longest interval.
     objective.check(
         &RunSettings {

@@ -73,13 +73,13 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     let traffic = Traffic::billed(step, &Deployment::new(info));
     let mut cost = traffic.cost(prices, info.kms_per_million, info.idle_pause());
 
-    let consumers = info.run.consumers;
-    let load = info.run.subscription.requests_per_second(consumers);
+    let consumers = info.settings.consumers;
+    let load = info.settings.subscription.requests_per_second(consumers);
     let requests_per_consumer =
         [load.puts, load.gets, load.lists].map(|count| count / f64::from(consumers));
     cost = cost.with_subscription(prices, requests_per_consumer);
 
-    if let Some(retention) = info.run.retention {
+    if let Some(retention) = info.settings.retention {
         let seconds = step.producer.sending_seconds;
         cost = cost.with_retention(prices, retention, &step.retention, seconds);
     }

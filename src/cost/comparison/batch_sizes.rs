@@ -116,13 +116,13 @@ fn sample(
         None => &generated(info, full_length),
     };
 
-    let mut encoder = BatchEncoder::new(codec, info.run.keys(), headers).ok()?;
+    let mut encoder = BatchEncoder::new(codec, info.settings.keys(), headers).ok()?;
     let shorter = LENGTHS.into_iter().filter(|length| *length < full_length);
     let mut samples = Vec::new();
     for messages in shorter.chain([full_length]) {
         let sampling = Sampling {
             messages,
-            producers: info.run.producers,
+            producers: info.settings.producers,
             overhead_bytes: BATCH_HEADER_BYTES + REQUEST_BYTES,
             max_batches: MAX_SAMPLED_BATCHES,
         };
@@ -138,7 +138,7 @@ fn sample(
 /// Generates this many messages, as a producer without a payload file would.
 fn generated(info: &RunInfo, count: u64) -> Records {
     let message = &info.message;
-    let mut payload = Payload::new(message.message_size, message.payload, info.run.seed);
+    let mut payload = Payload::new(message.message_size, message.payload, info.settings.seed);
     let mut messages = Vec::new();
     for number in 0..count as i64 {
         let mut bytes = Vec::new();

@@ -42,11 +42,13 @@ impl Batching {
             samples: batches.samples.clone(),
             samples_with_header: batches.samples_with_header.clone(),
             raw_bytes: info.mean_message_bytes() + info.mean_key_bytes(),
-            arrival: info.run.arrival,
-            producers: info.run.producers.into(),
+            arrival: info.settings.arrival,
+            producers: info.settings.producers.into(),
             open_partitions: open_partitions(info, batches.partitions as f64),
             linger_seconds: linger_ms(info).unwrap_or(DEFAULT_LINGER_MS) / 1e3,
-            store_interval: batches.store_interval.unwrap_or(info.run.commit_interval),
+            store_interval: batches
+                .store_interval
+                .unwrap_or(info.settings.commit_interval),
             correction: 1.0,
         })
     }
@@ -129,12 +131,12 @@ fn linger_ms(info: &RunInfo) -> Option<f64> {
 /// The expected number of partitions that have one of a producer's keys. Messages without keys
 /// stick to one partition at a time.
 fn open_partitions(info: &RunInfo, partitions: f64) -> f64 {
-    let Some(key_count) = info.run.key_count else {
+    let Some(key_count) = info.settings.key_count else {
         return 1.0;
     };
     let mut keys = f64::from(key_count);
-    if info.run.partition_by == PartitionBy::Key {
-        keys /= f64::from(info.run.producers);
+    if info.settings.partition_by == PartitionBy::Key {
+        keys /= f64::from(info.settings.producers);
     }
     let chance_of_no_key = (1.0 - 1.0 / partitions).powf(keys);
     (partitions * (1.0 - chance_of_no_key)).max(1.0)

@@ -39,7 +39,7 @@ impl KafkaSide {
         let prices = info.kafka_prices.clone();
         let retention_seconds = match prices.retention_days {
             Some(days) => Some(days * DAY_SECONDS),
-            None => info.run.retention.map(Seconds::as_f64),
+            None => info.settings.retention.map(Seconds::as_f64),
         };
         // Older results lack `kafka_prices_given`, but flags can set only these two fields.
         let from_flags = KafkaPrices {

@@ -109,7 +109,7 @@ impl<'a> FileSizes<'a> {
             info.message.message_size,
             info.message.payload,
             info.compression_ratio,
-            info.run.seed,
+            info.settings.seed,
         );
         let mut file = SampleFile::new(info, rate, messages as usize);
         for _ in 0..messages {
@@ -127,7 +127,7 @@ impl<'a> FileSizes<'a> {
     ) -> Result<f64, PlanError> {
         let sampling = Sampling {
             messages,
-            producers: self.info.run.producers,
+            producers: self.info.settings.producers,
             overhead_bytes: footer_bytes(self.info.rows.as_ref()),
             max_batches: MAX_SAMPLED_FILES,
         };
@@ -160,7 +160,7 @@ impl<'a> SampleFile<'a> {
         Self {
             info,
             rate,
-            keys: info.run.keys(),
+            keys: info.settings.keys(),
             batch,
             last_hand_over: 0,
         }
@@ -168,7 +168,7 @@ impl<'a> SampleFile<'a> {
 
     /// Hands the next message over, and returns its due time.
     fn hand_over(&mut self) -> i64 {
-        let run = &self.info.run;
+        let run = &self.info.settings;
         let number = self.batch.len() as u64 * u64::from(run.producers);
         let due_us = SAMPLE_START_US + self.rate.due_us(number);
 

@@ -140,7 +140,7 @@ const LISTS_PER_ROLE: f64 = 5.0;
 
 /// About how long a bench takes for one sustained rate.
 pub(crate) fn run_seconds(info: &RunInfo) -> f64 {
-    let mut seconds = info.run.duration.as_f64() + OVERHEAD_SECONDS;
+    let mut seconds = info.settings.duration.as_f64() + OVERHEAD_SECONDS;
     if info.workers.is_some() {
         seconds += COORDINATION_SECONDS;
     }
@@ -169,7 +169,7 @@ impl Plan {
         rates: &[Rate],
         limits: &[LatencyLimit],
     ) -> Result<Self, PlanError> {
-        if info.run.commit_interval == CommitInterval::Auto {
+        if info.settings.commit_interval == CommitInterval::Auto {
             return Err(PlanError::AutoInterval);
         }
 
@@ -192,7 +192,7 @@ impl Plan {
 
     /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) fn preload_usd(&self) -> f64 {
-        let run = &self.info.run;
+        let run = &self.info.settings;
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
         let puts = 2 * run.preload_versions * u64::from(run.tables);
         puts as f64 * self.info.prices.put_list_per_million / 1e6
@@ -275,7 +275,7 @@ impl<'a> Planner<'a> {
         let billed = self.with_most(costs.store.traffic);
         let peak = self.steady_traffic(rate)?;
 
-        let duration = info.run.duration;
+        let duration = info.settings.duration;
         let bench = self.traffic(rate, duration)?;
         let requests = self.bench_requests(bench, duration.as_f64());
 
@@ -308,7 +308,7 @@ impl<'a> Planner<'a> {
             kafka: self.kafka.cost_on(&self.kafka.cluster, billed_rate),
             kafka_tuned: costs.kafka_cost().on(ClusterName::Tuned).cloned(),
             costs,
-            autocommit_duration_ms: info.run.commit_interval,
+            autocommit_duration_ms: info.settings.commit_interval,
             variant: info.variant.to_text(),
         })
     }

@@ -89,7 +89,7 @@ pub(crate) struct Deployment {
 
 impl Deployment {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        let run = &info.run;
+        let run = &info.settings;
         let messages_that_fit = (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor();
         let subscribed = run.subscription.settings(ConsumerSettings::default());
         let subscription = subscribed.map(|subscribed| Subscription {

@@ -66,7 +66,7 @@ impl Topic {
             compression: Compression::new(info),
             is_realistic: info.payload_file.is_some() || info.compression_ratio.is_some(),
             compression_warning: compression_warning(info),
-            groups: info.run.consumer_groups(),
+            groups: info.settings.consumer_groups(),
         }
     }
 

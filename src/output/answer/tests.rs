@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::analysis::results::experiment::Unfinished;
-use crate::analysis::{Comparison, Found, Kind, RateResult, ResultSet, RunSet, Sweep};
+use crate::analysis::{Comparison, Found, Kind, ResultSet, RunResult, RunSet, Sweep};
 use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::fixtures::uncertain_fleet;
 use crate::measure::Stage;
@@ -35,7 +35,7 @@ fn reference() -> ResultSet {
 }
 
 /// A copy of `sweep` under another name, with `change` applied to each rate.
-fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep {
+fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RunResult)) -> Sweep {
     let mut rates = sweep.rates.clone();
     for rate in &mut rates {
         change(rate);
@@ -109,7 +109,7 @@ fn within_limits(answer: &Answer) -> String {
 }
 
 /// The answer for a reference sweep's first rate after a `change`.
-fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
+fn first_rate(sweep: usize, change: impl Fn(&mut RunResult)) -> Answer {
     let mut sweep = reference().sweeps[sweep].clone();
     sweep.rates.truncate(1);
     let sweep = changed(&sweep, "", change);
@@ -118,14 +118,14 @@ fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
         .unwrap()
 }
 
-fn overload(rate: &mut RateResult) {
+fn overload(rate: &mut RunResult) {
     rate.result.machine_load = Some(MachineLoad {
         busy_share: 1.0,
         others_share: 0.93,
     });
 }
 
-fn shorten_run(rate: &mut RateResult) {
+fn shorten_run(rate: &mut RunResult) {
     rate.result.tentative = true;
     rate.result.producer.files = 3;
     for bounds in &mut rate.result.confidence_intervals {
@@ -133,14 +133,14 @@ fn shorten_run(rate: &mut RateResult) {
     }
 }
 
-fn throttle_consumer_cpu(rate: &mut RateResult) {
+fn throttle_consumer_cpu(rate: &mut RunResult) {
     let resources = &mut rate.result.consumers[0].account.summary.resources;
     resources.cpu_quota = Some(0.5);
     resources.throttled_share = Some(0.35);
     rate.result.verdict.harness_bound = true;
 }
 
-fn throttle_kafka(rate: &mut RateResult) {
+fn throttle_kafka(rate: &mut RunResult) {
     if rate.result.has_store() {
         return;
     }
@@ -153,7 +153,7 @@ fn throttle_kafka(rate: &mut RateResult) {
     rate.result.verdict.harness_bound |= limits.client_limit().is_some();
 }
 
-fn grow_backlog(rate: &mut RateResult) {
+fn grow_backlog(rate: &mut RunResult) {
     let reason = "the backlog grows: the latency rises by 250 ± 10 ms a second, so messages \
                   arrive at 80 % of the rate";
     rate.result.verdict.reasons.insert(0, reason.to_owned());
@@ -162,22 +162,22 @@ fn grow_backlog(rate: &mut RateResult) {
 
 /// Something that can be wrong with a run.
 struct Trouble {
-    cause: fn(&mut RateResult),
+    cause: fn(&mut RunResult),
     /// The words that the answer must then contain; empty if it needn't mention the trouble.
     words: &'static str,
 }
 
 const TROUBLES: [Trouble; 9] = [
     Trouble {
-        cause: |rate| rate.run.store_traits.kind = StoreKind::Embedded,
+        cause: |rate| rate.info.store_traits.kind = StoreKind::Embedded,
         words: "this is a ",
     },
     Trouble {
-        cause: |rate| rate.run.store_traits.is_modelled = true,
+        cause: |rate| rate.info.store_traits.is_modelled = true,
         words: "simulation",
     },
     Trouble {
-        cause: |rate| rate.run.store_traits.has_faults = true,
+        cause: |rate| rate.info.store_traits.has_faults = true,
         words: "faults were injected",
     },
     Trouble {
@@ -224,8 +224,8 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
         ] {
             let sweep = |sweep, name, interval_ms| {
                 changed(sweep, name, |rate| {
-                    rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
-                    rate.run.run.commit_interval = CommitInterval::Ms(interval_ms);
+                    rate.info.objective = objective.split_whitespace().map(str::to_owned).collect();
+                    rate.info.settings.commit_interval = CommitInterval::Ms(interval_ms);
                     for Trouble { cause, .. } in troubles {
                         cause(rate);
                     }
@@ -350,7 +350,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
         ("p99<1s", true, true),
     ] {
         let sweep = changed(&reference.sweeps[0], "", |rate| {
-            rate.run.objective = vec![limit.to_owned()];
+            rate.info.objective = vec![limit.to_owned()];
             if is_overloaded {
                 overload(rate);
             }
@@ -377,7 +377,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
 fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
     for is_overloaded in [false, true] {
         let mut sweep = changed(&reference().sweeps[0], "", |rate| {
-            rate.run.objective = vec!["p99<50ms".to_owned()];
+            rate.info.objective = vec!["p99<50ms".to_owned()];
             rate.result.round_trips_us = Some(5_000);
             let mut stages = rate.result.consumer.stages.iter_mut();
             stages
@@ -414,7 +414,7 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
     for (files, limit) in [(14, "p99<1s"), (14, "cost<1"), (15, "p99<1s")] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             rate.result.producer.files = files;
-            rate.run.objective = vec![limit.to_owned()];
+            rate.info.objective = vec![limit.to_owned()];
         });
         let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
 
@@ -436,7 +436,7 @@ fn a_shorter_interval_is_not_advised_where_a_longer_one_can_be() {
         ("p99<2s cost<1", false),
     ] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
-            rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
+            rate.info.objective = objective.split_whitespace().map(str::to_owned).collect();
         });
         let answer = ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
             .answer()
@@ -462,7 +462,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
         let limited = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
             rate.result.polling_usd_per_month = None;
-            rate.run.objective = vec![format!(
+            rate.info.objective = vec![format!(
                 "cost<{:.0}",
                 factor * MonthlyCost::of_run(&rate.result).low_usd
             )];
@@ -471,9 +471,9 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
 
         let compared = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
-            rate.run.objective = Vec::new();
+            rate.info.objective = Vec::new();
             rate.result.polling_usd_per_month = None;
-            rate.run.broker_usd_per_month =
+            rate.info.broker_usd_per_month =
                 Some(factor * MonthlyCost::of_run(&rate.result).low_usd);
         });
         let text = within_limits(&compared);
@@ -487,7 +487,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
 fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
     for (seconds, is_said) in [(3.0, true), (10.0, false)] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
-            rate.run.run.commit_interval = CommitInterval::Ms(10_000);
+            rate.info.settings.commit_interval = CommitInterval::Ms(10_000);
             rate.result.producer.sending_seconds = seconds;
         }));
         assert_eq!(
@@ -506,7 +506,7 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
     ] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
             rate.result.tentative = tentative;
-            rate.run.objective = Vec::new();
+            rate.info.objective = Vec::new();
         }));
 
         assert!(text.starts_with(mark), "{text}");
@@ -517,7 +517,7 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
 #[test]
 fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
     let answer = first_rate(KAFKA_SWEEP, |rate| {
-        rate.run.broker_usd_per_month = None;
+        rate.info.broker_usd_per_month = None;
         for trouble in [overload, shorten_run, throttle_consumer_cpu, throttle_kafka] {
             trouble(rate);
         }
@@ -577,11 +577,11 @@ fn markdown_has_what_the_short_answer_leaves_out() {
 }
 
 /// The short answer for 10,000 messages/s on MinIO after a `change`, if nobody asked about dollars.
-fn for_owner(change: fn(&mut RateResult)) -> String {
+fn for_owner(change: fn(&mut RunResult)) -> String {
     within_limits(&first_rate(STORE_SWEEP, |rate| {
-        rate.run.broker_usd_per_month = None;
-        rate.run.kafka_prices = Default::default();
-        rate.run.objective = vec!["p99<2s".to_owned()];
+        rate.info.broker_usd_per_month = None;
+        rate.info.kafka_prices = Default::default();
+        rate.info.objective = vec!["p99<2s".to_owned()];
         change(rate);
     }))
 }
@@ -589,13 +589,13 @@ fn for_owner(change: fn(&mut RateResult)) -> String {
 #[test]
 fn the_owner_of_a_store_is_told_what_it_must_provide() {
     // Ten commits a second write twenty objects.
-    let growing = for_owner(|rate| rate.run.run.retention = None);
+    let growing = for_owner(|rate| rate.info.settings.retention = None);
     for words in ["requests/s  objects/month  bytes/month", "52.6 million"] {
         assert!(growing.contains(words), "{growing}");
     }
 
     // Log entries stay for a day, and data files for two.
-    let kept = for_owner(|rate| rate.run.run.retention = "1d".parse().ok());
+    let kept = for_owner(|rate| rate.info.settings.retention = "1d".parse().ok());
     for words in ["objects kept  bytes kept", " 2.6 million"] {
         assert!(kept.contains(words), "{kept}");
     }
@@ -631,8 +631,8 @@ fn a_store_beside_kafka_has_dollars() {
 #[test]
 fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
     let mut rate = reference().sweeps[STORE_SWEEP].rates.remove(0);
-    rate.run.run.retention = None;
-    let deployment = Deployment::new(&rate.run);
+    rate.info.settings.retention = None;
+    let deployment = Deployment::new(&rate.info);
     let step = &mut rate.result;
     let plain = Stored::predicted(step, &deployment).unwrap();
 
@@ -660,10 +660,10 @@ fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
     let uploads = rows.iter_mut().find(|row| row.purpose == Purpose::DataPut);
     uploads.unwrap().purpose = Purpose::HedgedPut;
 
-    let deployment = Deployment::new(&rate.run);
+    let deployment = Deployment::new(&rate.info);
     let kept = Stored::predicted(&rate.result, &deployment).unwrap();
     let bill = deployment.measured_bill(&rate.result).unwrap();
-    let usd = kept.bytes / GIGABYTE * rate.run.prices.storage_gb_month;
+    let usd = kept.bytes / GIGABYTE * rate.info.prices.storage_gb_month;
     assert!((bill.parts.storage - usd).abs() < 1e-6, "{bill:?}");
 }
 
@@ -689,11 +689,11 @@ fn an_interrupted_run_can_be_the_cheapest_once_it_has_outlasted_a_trial() {
     let trial = &reference().sweeps[STORE_SWEEP];
     for (length, winner) in [(0.5, "finished"), (3.0, "interrupted")] {
         let dearer = changed(trial, "finished", |rate| {
-            rate.run.objective.clear();
+            rate.info.objective.clear();
             rate.result.polling_usd_per_month = Some(1_000.0);
         });
         let cheaper = changed(trial, "interrupted", |rate| {
-            rate.run.objective.clear();
+            rate.info.objective.clear();
             rate.result.producer.interrupted = true;
             rate.result.producer.sending_seconds *= length;
         });
@@ -732,7 +732,7 @@ fn a_rate_that_falls_behind_on_busy_processors_is_not_blamed_on_the_store() {
 #[test]
 fn a_limit_that_is_missed_on_busy_processors_gets_a_caveat_and_no_culprit() {
     let answer = first_rate(STORE_SWEEP, |rate| {
-        rate.run.objective = vec!["p50<1ms".to_owned()];
+        rate.info.objective = vec!["p50<1ms".to_owned()];
         overload(rate);
     });
 
@@ -745,7 +745,7 @@ fn a_limit_that_is_missed_on_busy_processors_gets_a_caveat_and_no_culprit() {
 fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
     let answer = first_rate(STORE_SWEEP, |rate| {
         let p50_ms = rate.result.consumer.latency.as_ref().unwrap().p50_us / 1_000;
-        rate.run.objective = vec![format!("p50<{}ms", 2 * p50_ms)];
+        rate.info.objective = vec![format!("p50<{}ms", 2 * p50_ms)];
         rate.result.fleet = Some(uncertain_fleet(3 * p50_ms));
     });
 
@@ -756,9 +756,9 @@ fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
 }
 
 /// Makes hashing take this share of the producer's processor time, on a busy machine.
-fn hash_uploads(rate: &mut RateResult, share: f64) {
+fn hash_uploads(rate: &mut RunResult, share: f64) {
     let resources = rate.result.producers[0].account.summary.resources;
-    rate.run.unsigned_payload = false;
+    rate.info.unsigned_payload = false;
     rate.result.hashing_seconds = Some(share * resources.cpu_seconds);
     rate.result.machine_load = Some(MachineLoad {
         busy_share: 0.9,
@@ -801,7 +801,7 @@ fn the_clocks_are_not_blamed_if_a_narrower_interval_would_decide() {
 }
 
 /// The headings of the table of a sweep, in a terminal that is too narrow for any detail.
-fn narrow_headings(change: impl Fn(&mut RateResult), objective: &[&str]) -> Vec<String> {
+fn narrow_headings(change: impl Fn(&mut RunResult), objective: &[&str]) -> Vec<String> {
     let mut sweep = changed(&reference().sweeps[STORE_SWEEP], "store", change);
     sweep.context.objective = objective.iter().map(|text| text.parse().unwrap()).collect();
     let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
@@ -814,7 +814,7 @@ fn narrow_headings(change: impl Fn(&mut RateResult), objective: &[&str]) -> Vec<
 
 #[test]
 fn a_narrow_table_keeps_the_percentiles_that_are_judged_or_chosen() {
-    let choose = |rate: &mut RateResult| {
+    let choose = |rate: &mut RunResult| {
         let measured = &mut rate.result.consumer.percentiles;
         measured.retain(|value| [50.0, 85.0].contains(&value.percentile));
     };

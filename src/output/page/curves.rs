@@ -2,7 +2,7 @@
 
 use super::PageError;
 use super::chart::ConfidenceInterval;
-use crate::analysis::{RateResult, Sweep};
+use crate::analysis::{RunResult, Sweep};
 use crate::files::latencies_of_log;
 use crate::input;
 use crate::measure::{Latencies, Percentiles};
@@ -164,7 +164,7 @@ fn main_percentile(sweeps: &[Sweep], curves: &[Curve]) -> f64 {
 }
 
 /// Reads `percentiles` from a rate's interval log, and adds the percentiles that the user chose.
-fn read_points(rate: &RateResult, percentiles: &Percentiles) -> Result<Vec<Point>, PageError> {
+fn read_points(rate: &RunResult, percentiles: &Percentiles) -> Result<Vec<Point>, PageError> {
     let mut values = percentiles.of(&read_log(rate)?);
     values.extend_from_slice(&rate.result.consumer.percentiles);
     values.retain(|value| value.supported);
@@ -175,7 +175,7 @@ fn read_points(rate: &RateResult, percentiles: &Percentiles) -> Result<Vec<Point
     Ok(points.collect())
 }
 
-fn read_log(rate: &RateResult) -> Result<Latencies, PageError> {
+fn read_log(rate: &RunResult) -> Result<Latencies, PageError> {
     let file = rate.file_with_extension("hlog");
     let name = file.display().to_string();
     let log = input::read_result(&file).map_err(|cause| PageError::Io { file, cause })?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 
 use super::prose::prose;
-use crate::analysis::{RateResult, Sweep, Tone};
+use crate::analysis::{RunResult, Sweep, Tone};
 use crate::model::events::{ConsumerSummary, Purpose};
 use crate::model::record::ComparedFigure;
 use crate::model::result::StepReport;
@@ -108,7 +108,7 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
     titled("Requests", &rows)
 }
 
-fn request_cells(rate: &RateResult) -> Row {
+fn request_cells(rate: &RunResult) -> Row {
     let step = &rate.result;
     let mut row = Row::new();
     for (name, purpose) in REQUEST_COLUMNS {

@@ -32,7 +32,7 @@ pub(crate) struct Preload {
 impl Preload {
     /// Sets up a preload with the same columns and commit settings as the bench's producers.
     pub(crate) fn new(role: &Role) -> Self {
-        let run = &role.info.run;
+        let run = &role.info.settings;
         let mut columns = Vec::new();
         if run.key_count.is_some() {
             columns.push(OptionalColumn::Key);

@@ -106,7 +106,7 @@ impl Cluster {
         info: &RunInfo,
         cleanup: Cleanup,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
-        let run = &info.run;
+        let run = &info.settings;
         let members = if run.has_subscription() {
             run.consumers
         } else {

@@ -285,7 +285,7 @@ impl Transport for Topics {
 
     async fn rehearse(&self, info: &RunInfo, cleanup: Cleanup) -> Result<(), Failure> {
         // Every group is tried, because each may have permissions of its own.
-        let subscriptions = info.run.subscription.each();
+        let subscriptions = info.settings.subscription.each();
         let mut consumers: Vec<_> = subscriptions
             .map(|subscription| ReceiverSettings {
                 subscription: subscription.settings(Default::default()),
@@ -301,7 +301,9 @@ impl Transport for Topics {
         let trial = self.write_and_read(&consumers, stream).await;
 
         let addresses = lock(&self.unused).clone();
-        let deletion = self.delete_topics_and_groups(&info.run, &addresses).await;
+        let deletion = self
+            .delete_topics_and_groups(&info.settings, &addresses)
+            .await;
         lock(&self.unused).clear();
 
         trial?;

@@ -19,7 +19,7 @@ pub(super) fn introduction() -> String {
 
 pub(super) fn program(info: &RunInfo) -> String {
     // The table property can't be 0, so a run without checkpoints gets the largest interval.
-    let checkpoint_interval = match info.run.checkpoint_interval {
+    let checkpoint_interval = match info.settings.checkpoint_interval {
         0 => i32::MAX as u64,
         versions => versions,
     };

@@ -252,7 +252,7 @@ fn poll_option(info: &RunInfo) -> Code {
 
 /// The producer's commit interval, and its options that differ from their defaults.
 fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
-    let run = &info.run;
+    let run = &info.settings;
     let interval = match run.commit_interval {
         CommitInterval::Ms(ms) => Duration::from_millis(ms),
         CommitInterval::Auto => Duration::ZERO,

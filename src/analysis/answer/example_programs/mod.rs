@@ -39,7 +39,7 @@ impl ExamplePrograms {
     }
 
     fn new(info: &RunInfo) -> Self {
-        match info.run.client {
+        match info.settings.client {
             Client::S3mq => {
                 let queue = QueuePrograms::new(info);
                 Self {
@@ -80,7 +80,7 @@ enum Message {
 
 impl Message {
     fn new(info: &RunInfo) -> Self {
-        let has_key = info.run.key_count.is_some();
+        let has_key = info.settings.key_count.is_some();
         let Some(RowsInfo { table, .. }) = &info.rows else {
             return Self::Bytes { has_key };
         };
@@ -114,7 +114,7 @@ struct Subscription {
 
 impl Subscription {
     fn all_of(info: &RunInfo) -> Vec<Self> {
-        info.run
+        info.settings
             .subscription
             .each()
             .filter_map(|flags| flags.settings(ConsumerSettings::default()))
@@ -142,7 +142,7 @@ impl QueuePrograms {
             || info.polls_at_fixed_times()
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
-            || info.run.given_checkpoint_interval().is_some();
+            || info.settings.given_checkpoint_interval().is_some();
 
         Self {
             shell: shell::commands(info, &message, &subscriptions),

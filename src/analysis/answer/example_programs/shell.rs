@@ -29,7 +29,7 @@ pub(super) fn commands(
     if subscriptions.is_empty() {
         lines.push(format!("s3mq receive {table_flags}"));
     }
-    if let Some(retention) = info.run.retention {
+    if let Some(retention) = info.settings.retention {
         let every = RetentionOptions::pause_for(retention.as_duration()).as_secs_f64();
         lines.push(format!(
             "s3mq maintain {table_flags} --retention {retention}s --every {every}s"
@@ -45,7 +45,7 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
         Message::Bytes { has_key: true } => r"printf 'ann\tpaid\n'".to_owned(),
         Message::Row { .. } => format!("cat {ROW_FILE}"),
     };
-    let interval = match info.run.commit_interval {
+    let interval = match info.settings.commit_interval {
         CommitInterval::Ms(ms) => format!("{ms}ms"),
         CommitInterval::Auto => "auto".to_owned(),
     };
@@ -62,7 +62,7 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
             }
         }
     }
-    if info.run.has_group_commit {
+    if info.settings.has_group_commit {
         command += " --group-commit";
     }
     let compression = info.message.data_compression;

@@ -77,7 +77,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
     let has_average = all.iter().any(|planned| planned.is_billed_at_average());
     let group_commits = distinct(
         all.iter()
-            .map(|planned| planned.plan.info.run.has_group_commit),
+            .map(|planned| planned.plan.info.settings.has_group_commit),
     );
     let shows_group_commit = group_commits.len() > 1 && !names.contains(&GROUP_COMMIT);
     let mut sorted = all.to_vec();
@@ -92,7 +92,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
         if shows_group_commit {
             row.push(
                 GROUP_COMMIT,
-                planned.plan.info.run.has_group_commit.to_string(),
+                planned.plan.info.settings.has_group_commit.to_string(),
             );
         }
         row.push_rate(planned.rate.rate);

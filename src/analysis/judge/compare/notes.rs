@@ -102,7 +102,7 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
     let mut notes = Vec::new();
     let is_own_store = after.runs.iter().flatten().all(|rate| {
         let server = rate.result.producer.store_server.as_deref();
-        is_unpriced(&rate.run, server)
+        is_unpriced(&rate.info, server)
     });
     if is_own_store {
         notes.push("the cost is that of the same traffic on S3");

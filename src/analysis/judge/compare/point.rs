@@ -54,7 +54,7 @@ pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
 fn value_in(info: &RunInfo, name: &str) -> Option<VariedOption> {
     match name {
         COMMIT_INTERVAL if info.kafka.is_none() => {
-            Some(VariedOption::interval(info.run.commit_interval))
+            Some(VariedOption::interval(info.settings.commit_interval))
         }
         CLIENT => info.client().map(VariedOption::client),
         TRANSPORT => Some(VariedOption::transport(info.transport())),

@@ -8,8 +8,8 @@ use super::{Point, is_mixed};
 use crate::analysis::judge::conclusion::Conclusion;
 use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::results::experiment::{Experiment, Figures, Finder, Unfinished};
-use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::run_result::RunResult;
 use crate::analysis::results::settings::{Settings, differing_settings, display_name, refit_note};
 use crate::model::info::RunInfo;
 use crate::model::result::{Outcome, StepReport};
@@ -20,7 +20,7 @@ use crate::model::variant::{Variant, distinct};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunSet {
     /// The rates of each run.
-    pub(super) runs: Vec<Vec<RateResult>>,
+    pub(super) runs: Vec<Vec<RunResult>>,
     /// The number of further runs that have no results.
     pub(super) unfinished: usize,
     pub(super) conclusion: Conclusion,
@@ -140,7 +140,7 @@ impl RunSet {
     /// What each run was made with.
     fn infos(&self) -> Vec<&RunInfo> {
         let first_rates = self.runs.iter().filter_map(|run| run.first());
-        first_rates.map(|rate| &rate.run).collect()
+        first_rates.map(|rate| &rate.info).collect()
     }
 
     /// The variants into which this set is divided when it is compared with `other`.
@@ -174,10 +174,10 @@ impl RunSet {
         points
     }
 
-    pub(super) fn runs_of(&self, variant: &Variant) -> impl Iterator<Item = &Vec<RateResult>> {
+    pub(super) fn runs_of(&self, variant: &Variant) -> impl Iterator<Item = &Vec<RunResult>> {
         self.runs
             .iter()
-            .filter(|run| run.iter().all(|rate| is_run_of(variant, &rate.run)))
+            .filter(|run| run.iter().all(|rate| is_run_of(variant, &rate.info)))
     }
 
     /// The results of all rates in all runs.
@@ -243,7 +243,7 @@ impl RunSet {
         self.runs
             .iter()
             .flatten()
-            .map(|result| result.run.begun.as_str())
+            .map(|result| result.info.begun.as_str())
             .filter(|time| !time.is_empty())
     }
 
@@ -252,7 +252,7 @@ impl RunSet {
         self.runs
             .iter()
             .filter_map(|run| run.first())
-            .map(RateResult::settings)
+            .map(RunResult::settings)
             .collect()
     }
 
@@ -285,7 +285,7 @@ impl RunSet {
 
     /// A variant of this set that `--fail-on` checks, but that none of the `planned` runs has.
     pub(crate) fn unplanned_variant(&self, planned: &[&RunInfo]) -> Option<Variant> {
-        let own: Vec<_> = self.runs.iter().flatten().map(|rate| &rate.run).collect();
+        let own: Vec<_> = self.runs.iter().flatten().map(|rate| &rate.info).collect();
         let mut gated = variants_beside(&own, planned)
             .into_iter()
             .filter(Variant::is_gated);

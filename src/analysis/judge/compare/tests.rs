@@ -10,7 +10,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
 use crate::analysis::judge::assessment::{Assessment, failed_assertions};
-use crate::analysis::results::rate_result::RateResult;
+use crate::analysis::results::run_result::RunResult;
 use crate::fixtures::{costing, paused, uncertain_fleet};
 use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;
@@ -20,11 +20,11 @@ use crate::output::findings::render_comparison;
 use crate::system::machine::MachineLoad;
 
 /// A sustained rate in which every message takes 250 ms.
-static USUAL: LazyLock<RateResult> = LazyLock::new(|| {
+static USUAL: LazyLock<RunResult> = LazyLock::new(|| {
     let mut result = costing(100.0);
     result.producer.achieved_rate = Some(1_000.0);
-    RateResult {
-        run: info_of(""),
+    RunResult {
+        info: info_of(""),
         result,
         missing: Default::default(),
         file: PathBuf::new(),
@@ -347,8 +347,8 @@ fn runs_are_compared_by_the_costs_that_all_of_them_have() {
             bill,
             ..costing(100.0)
         };
-        let rate = RateResult {
-            run: info_of(""),
+        let rate = RunResult {
+            info: info_of(""),
             result,
             missing: Default::default(),
             file: PathBuf::new(),

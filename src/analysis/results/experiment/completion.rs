@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::Path;
 
 use super::Experiment;
-use crate::analysis::results::rate_result::{RateResult, read_csv};
+use crate::analysis::results::run_result::{RunResult, read_csv};
 use crate::files::ownership::SUMMARY;
 use crate::model::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
 use crate::model::units::Rate;
@@ -162,7 +162,7 @@ impl Experiment {
 pub(super) fn add_losses_of_summary(
     directory: &Path,
     sweep: &mut SweepRecord,
-    results: &[RateResult],
+    results: &[RunResult],
 ) {
     for index in 0..sweep.runs.len() {
         let run = &sweep.runs[index];

@@ -5,8 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::analysis::results::attempt::Attempt;
-use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::run_result::RunResult;
 use crate::files::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
 use crate::model::info::Invocation;
 use crate::model::record::{
@@ -92,8 +92,8 @@ pub(super) fn record(directory: &Path) -> Result<Option<Record>, ReadError> {
     // If the bench was resumed with another objective, its last result has the later objective.
     let results = members.iter().flat_map(|place| &place.results);
     if let Some(last) = results.max_by_key(|rate| rate.result.first_due_us) {
-        record.objective.clone_from(&last.run.objective);
-        record.asserted.clone_from(&last.run.asserted);
+        record.objective.clone_from(&last.info.objective);
+        record.asserted.clone_from(&last.info.asserted);
     }
     if let Some(invocation) = &latest.creator
         && record.command == CommandKind::Bench
@@ -192,7 +192,7 @@ struct Place {
     /// The command that made this subdirectory; `None` if the user made it.
     creator: Option<Invocation>,
     /// The results that can be read, finished or partial.
-    results: Vec<RateResult>,
+    results: Vec<RunResult>,
     has_finished_run: bool,
 }
 
@@ -250,9 +250,9 @@ impl Place {
         };
         self.sweep.runs.push(RunRecord::new(file.rate, state));
         if key.is_some()
-            && let Ok(rate) = RateResult::read(file)
+            && let Ok(rate) = RunResult::read(file)
         {
-            self.sweep.variant = rate.run.variant.clone();
+            self.sweep.variant = rate.info.variant.clone();
             self.results.push(rate);
         }
     }

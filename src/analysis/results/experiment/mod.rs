@@ -11,8 +11,8 @@ mod stored;
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::results::rate_result::RateResult;
 use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::run_result::RunResult;
 use crate::analysis::results::sweep::StoredSweep;
 use crate::model::record::{Record, SweepRecord};
 
@@ -76,7 +76,7 @@ impl Experiment {
     }
 
     /// The results of a planned sweep's finished runs.
-    pub(crate) fn finished(&self, planned: &SweepRecord) -> &[RateResult] {
+    pub(crate) fn finished(&self, planned: &SweepRecord) -> &[RunResult] {
         self.sweep_of(planned).map_or(&[], |sweep| &sweep.finished)
     }
 
@@ -84,7 +84,7 @@ impl Experiment {
     pub(crate) fn note_on_build(&self) -> Option<String> {
         // An empty profile is accepted, because the oldest results don't name their build.
         let mut rates = self.sweeps.iter().flat_map(|sweep| &sweep.rates);
-        if rates.all(|rate| matches!(rate.run.build_profile.as_str(), "release" | "")) {
+        if rates.all(|rate| matches!(rate.info.build_profile.as_str(), "release" | "")) {
             return None;
         }
         Some(format!(

@@ -64,7 +64,7 @@ impl BaselineArgs {
         if let Some(limit) = self
             .fail_on
             .iter()
-            .find(|limit| limit.lacks(&info.run.consumer_args.percentiles))
+            .find(|limit| limit.lacks(&info.settings.consumer_args.percentiles))
         {
             return Err(Failure::usage(format!(
                 "--fail-on '{limit}' needs its percentile among --percentiles"

@@ -27,10 +27,10 @@ impl VariantSetup {
         let mut run = self.args.run.resolve(TransportKind::Kafka)?;
         // If the bench also runs Delta, Kafka uses Delta's warm-up and measured time, so that both
         // transports measure the same messages.
-        run.warmup_seconds = info.run.warmup_seconds;
-        run.measured_seconds = info.run.measured_seconds;
-        let store_interval = info.run.commit_interval;
-        info.run = run;
+        run.warmup_seconds = info.settings.warmup_seconds;
+        run.measured_seconds = info.settings.measured_seconds;
+        let store_interval = info.settings.commit_interval;
+        info.settings = run;
 
         info.store = cluster.describe();
         info.store_model = None;
@@ -73,7 +73,7 @@ fn refuse_unsupported(info: &RunInfo) -> Result<(), Failure> {
              --broker-cost-per-month",
         ));
     }
-    if info.run.consumers > 1 && info.run.subscription.has_standbys() {
+    if info.settings.consumers > 1 && info.settings.subscription.has_standbys() {
         return Err(Failure::usage(
             "a consumer group of Kafka shares the messages; give --subscription-type shared or \
              key_shared",

@@ -150,7 +150,7 @@ impl Args {
     /// Fails if the runs of some variant could not meet the objective.
     fn check_objective(&self, setup: &Setup) -> Result<(), Failure> {
         let rates = &setup.config().rates;
-        setup.check_each(|variant| self.objective.check(&variant.config.info.run, rates))
+        setup.check_each(|variant| self.objective.check(&variant.config.info.settings, rates))
     }
 
     /// Warns if messages wait longer for their commit than the objective allows. That is not an
@@ -165,7 +165,7 @@ impl Args {
             } else {
                 self.objective.asserted()
             };
-            obstacles.extend(Capacity::check(required, &variant.config.info.run).err());
+            obstacles.extend(Capacity::check(required, &variant.config.info.settings).err());
         }
         for obstacle in distinct(obstacles) {
             eprint_warning(&format!(

@@ -53,7 +53,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     let objective = args.objective.all();
     let mut plans = plan_each(&setup, &objective)?;
     let aging_plans: Vec<_> = plans
-        .extract_if(.., |plan| plan.info.run.client.ages())
+        .extract_if(.., |plan| plan.info.settings.client.ages())
         .collect();
     if setup.config().output.json {
         console::reserve_stdout_for_json();
@@ -109,7 +109,7 @@ fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
         eprint_warning(&format!("the bench would not start: {}", refusal.message));
     }
     let rates = &setup.config().rates;
-    setup.check_each(|variant| duration::check_rates(rates, &variant.config.info.run))?;
+    setup.check_each(|variant| duration::check_rates(rates, &variant.config.info.settings))?;
     Ok(setup)
 }
 
@@ -181,7 +181,7 @@ fn print_times_and_bytes(plans: &[Plan]) {
                 "messages": rate.messages,
                 "seconds": rate.seconds,
                 "file_bytes": rate.file_bytes,
-                "client": plan.info.run.client,
+                "client": plan.info.settings.client,
                 "variant": plan.info.variant.to_text(),
             }));
         }

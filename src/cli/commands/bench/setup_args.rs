@@ -217,7 +217,7 @@ impl SetupArgs {
                 requests: self.storage.deadlines,
                 drain_timeout_seconds: self.drain_timeout_seconds,
             },
-            run,
+            settings: run,
             message: self.message.clone(),
             compression_ratio,
             payload_file,
@@ -243,7 +243,7 @@ impl SetupArgs {
             machine: Machine::this(),
             worker_settings: None,
         };
-        let partitions = self.transport.kafka.partitions(info.run.members());
+        let partitions = self.transport.kafka.partitions(info.settings.members());
         add_sampled_compression(&mut info, records.as_ref(), partitions.into());
         let config = Config {
             info,

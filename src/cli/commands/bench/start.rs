@@ -111,7 +111,7 @@ impl Setup {
         let mut invocation = next_invocation(&self.config().output.output_dir, &begun);
         let intervals = CommitInterval::sorted(
             self.on_delta()
-                .map(|variant| variant.config.info.run.commit_interval),
+                .map(|variant| variant.config.info.settings.commit_interval),
         );
         if intervals.len() > 1 {
             invocation.commit_intervals = intervals;
@@ -231,12 +231,12 @@ impl VariantSetup {
             }
             return Ok(());
         }
-        info.run.check_processes(MAX_LOCAL_PROCESSES)?;
+        info.settings.check_processes(MAX_LOCAL_PROCESSES)?;
         if self.args.is_embedded() {
             self.args.storage.refuse_other_store()?;
             self.args.refuse_too_much_memory(&self.config.rates)?;
         }
-        check_open_file_limit(&info.run)
+        check_open_file_limit(&info.settings)
     }
 }
 

@@ -18,10 +18,11 @@ use crate::model::info::RunInfo;
 use crate::model::record::InvocationKey;
 use crate::model::result::StepReport;
 
-/// A rate of a finished sweep, as read from `{rate}.json`.
+/// A run of a sweep, as read from `{rate}.json`.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct RateResult {
-    pub(crate) run: RunInfo,
+pub(crate) struct RunResult {
+    #[serde(rename = "run")]
+    pub(crate) info: RunInfo,
     pub(crate) result: StepReport,
     #[serde(skip)]
     pub(crate) missing: MissingFields,
@@ -53,7 +54,7 @@ pub(crate) struct Interval {
     pub(crate) checkpoints: u64,
 }
 
-impl RateResult {
+impl RunResult {
     /// Reads a `{rate}.json`, or a `{rate}.json.partial`.
     pub(crate) fn read(file: &RateFile) -> Result<Self, ReadError> {
         let path = &file.path;
@@ -61,23 +62,23 @@ impl RateResult {
         let mut content: Value =
             serde_json::from_slice(&bytes).map_err(|error| ReadError::unreadable(path, error))?;
         let missing = upgrade(&mut content).map_err(|error| ReadError::unreadable(path, error))?;
-        let mut rate: Self =
+        let mut run: Self =
             serde_json::from_value(content).map_err(|error| ReadError::Malformed {
                 path: path.clone(),
                 error,
             })?;
-        rate.missing = missing;
-        rate.result.client = rate.run.run.client;
-        rate.file = path.with_file_name(format!("{}.json", file.rate));
+        run.missing = missing;
+        run.result.client = run.info.settings.client;
+        run.file = path.with_file_name(format!("{}.json", file.rate));
 
         // Older results lack these fields, but have everything to calculate them.
-        rate.result.lost_is_incomplete = rate.result.consumer.lost_is_incomplete();
-        add_unmeasured_costs(&mut rate.result, &rate.run);
-        Ok(rate)
+        run.result.lost_is_incomplete = run.result.consumer.lost_is_incomplete();
+        add_unmeasured_costs(&mut run.result, &run.info);
+        Ok(run)
     }
 
     pub(crate) fn invocation_key(&self) -> InvocationKey {
-        Origin::of(&self.run).key()
+        Origin::of(&self.info).key()
     }
 
     /// Reads the rate's timeline.
@@ -91,7 +92,7 @@ impl RateResult {
     pub(crate) fn settings(&self) -> Settings {
         let server = self.result.producer.store_server.clone();
         Settings {
-            info: self.run.clone(),
+            info: self.info.clone(),
             server,
             missing: self.missing.clone(),
         }
@@ -149,11 +150,11 @@ pub(crate) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, R
 
 /// A setting that differs between the rates of a sweep. That happens if another version resumed the
 /// sweep, or if the files record no start time and come from several benches.
-pub(crate) fn mixed_setting(results: &[RateResult]) -> Option<String> {
+pub(crate) fn mixed_setting(results: &[RunResult]) -> Option<String> {
     let undated: Vec<_> = results
         .iter()
-        .filter(|result| result.run.begun.is_empty())
-        .map(RateResult::settings)
+        .filter(|result| result.info.begun.is_empty())
+        .map(RunResult::settings)
         .collect();
     if let Some(setting) = differing_settings(&undated, Settings::retain_sweep_wide).pop_first() {
         return Some(setting);
@@ -161,6 +162,6 @@ pub(crate) fn mixed_setting(results: &[RateResult]) -> Option<String> {
 
     let versions_differ = results
         .windows(2)
-        .any(|pair| pair[0].run.version != pair[1].run.version);
+        .any(|pair| pair[0].info.version != pair[1].info.version);
     versions_differ.then(|| "version".to_owned())
 }
