@@ -89,7 +89,7 @@ impl Capacity {
     ) -> Result<(), Failure> {
         let mut sweeps = Vec::new();
         for variant in &session.variants {
-            let mut sweep = variant.in_directory(&variant.info.variant.directory());
+            let mut sweep = variant.in_directory(&variant.info.origin.variant.directory());
             // No rate is planned, since the search chooses each from the results so far.
             sweep.rates.clear();
             refuse_foreign([sweep.output.output_dir.join(SEARCH)])?;

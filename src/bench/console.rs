@@ -135,9 +135,9 @@ impl Console {
         let total = HumanDuration(Duration::from_secs_f64(seconds));
         let runs = durations.len();
         let plural = if runs == 1 { "" } else { "s" };
-        let may_be_shorter = sweeps
-            .iter()
-            .any(|sweep| sweep.info.until_decided || sweep.info.settings.duration < *longest);
+        let may_be_shorter = sweeps.iter().any(|sweep| {
+            sweep.info.settings.until_decided || sweep.info.settings.duration < *longest
+        });
         let line = if may_be_shorter {
             format!("{runs} run{plural} of up to {longest} s will take up to about {total}")
         } else {

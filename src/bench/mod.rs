@@ -65,7 +65,7 @@ impl Config {
             return config;
         }
         config.output.output_dir.push(name);
-        if let Some(invocation) = &mut config.info.invocation {
+        if let Some(invocation) = &mut config.info.origin.invocation {
             invocation.subdirectory = Some(name.to_owned());
         }
         config
@@ -73,7 +73,7 @@ impl Config {
 
     /// Names a run of this sweep in a message: `rate 500 (100 ms)`.
     fn name_of(&self, rate: Rate) -> String {
-        self.info.variant.qualify(&format!("rate {rate}"))
+        self.info.origin.variant.qualify(&format!("rate {rate}"))
     }
 }
 

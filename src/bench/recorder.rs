@@ -47,8 +47,8 @@ impl Recorder {
             record_version: Record::VERSION,
             command,
             invocation: Origin::of(&config.info).key(),
-            objective: config.info.objective.clone(),
-            asserted: config.info.asserted.clone(),
+            objective: config.info.goals.objective.clone(),
+            asserted: config.info.goals.asserted.clone(),
             baseline,
             dropped_settings: Vec::new(),
             sweeps: Vec::new(),
@@ -102,7 +102,7 @@ impl Recorder {
         }
         sweeps.push(SweepRecord {
             directory,
-            variant: config.info.variant.clone(),
+            variant: config.info.origin.variant.clone(),
             repetition: config.repetition,
             runs: Vec::new(),
         });

@@ -177,12 +177,16 @@ fn other_plan(earlier: &Record, planned: &Record) -> Option<String> {
 /// Makes the results of `config` part of the resumed bench, which has the result `example`.
 fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&RunResult>) {
     if let Some(example) = example {
-        config.info.begun.clone_from(&example.info.begun);
-        if example.info.invocation.is_none() {
-            config.info.invocation = None;
+        config
+            .info
+            .origin
+            .begun
+            .clone_from(&example.info.origin.begun);
+        if example.info.origin.invocation.is_none() {
+            config.info.origin.invocation = None;
         }
     }
-    if let Some(invocation) = &mut config.info.invocation {
+    if let Some(invocation) = &mut config.info.origin.invocation {
         invocation.id.clone_from(&key.id);
         invocation.order = key.order;
     }
@@ -196,7 +200,11 @@ fn keep_results(recorder: &mut Recorder, results: &[RunResult], config: &mut Con
         let lacks_files =
             is_asked_for(finished, config) && !finished.has_its_files(config.output.raw_output);
         if !lacks_files || finished.result.is_lossy() {
-            config.info.begun.clone_from(&finished.info.begun);
+            config
+                .info
+                .origin
+                .begun
+                .clone_from(&finished.info.origin.begun);
             config.rates.retain(|&rate| rate != finished.result.rate);
             recorder.add_result(config, &finished.result);
             kept += 1;
@@ -277,8 +285,8 @@ fn find_obstacle(finished: &[RunResult], config: &Config) -> Option<Obstacle> {
 
 /// Warns if another version of s3mq measured one of the finished rates.
 fn warn_of_other_version(finished: &[&RunResult], config: &Config) {
-    let mut versions = finished.iter().map(|rate| &rate.info.version);
-    if let Some(version) = versions.find(|version| **version != config.info.version) {
+    let mut versions = finished.iter().map(|rate| &rate.info.origin.version);
+    if let Some(version) = versions.find(|version| **version != config.info.origin.version) {
         eprint_warning(&format!(
             "--resume keeps rates that s3mq {version} measured; leave it out to measure all with \
              this version"
@@ -293,7 +301,7 @@ pub(super) fn say_how_to_resume(record: &Record, config: &Config) {
     if record.command != CommandKind::Bench || !record.has_results() || !has_runs_left {
         return;
     }
-    let fleet_advice = if config.info.workers.is_some() {
+    let fleet_advice = if config.info.environment.workers.is_some() {
         "; give it and its workers a new --run"
     } else {
         ""

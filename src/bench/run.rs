@@ -60,7 +60,7 @@ impl Run<'_> {
     async fn prepare_topics(&self) -> Result<Vec<String>, BenchError> {
         let run = &self.config.info.settings;
         let topics = unless_stopped(self.stop, self.transport.prepare(run, self.rate)).await?;
-        if self.config.output.keep_data && self.config.info.kafka.is_some() {
+        if self.config.output.keep_data && self.config.info.environment.kafka.is_some() {
             // The user needs the topics' names, since they are random.
             let names = topics.join(", ");
             let rate = self.rate;

@@ -64,7 +64,7 @@ impl Session {
         for config in &self.variants {
             self.check_topics(config).await?;
             // A fleet gets no rehearsal here, because its workers have credentials of their own.
-            if self.variants.len() > 1 && config.info.workers.is_none() {
+            if self.variants.len() > 1 && config.info.environment.workers.is_none() {
                 let transport = &self.transports[config.transport_index];
                 let rehearsal = transport.rehearse(&config.info, config.output.cleanup());
                 unless_stopped(&self.stop, rehearsal).await?;

@@ -22,11 +22,11 @@ impl SweepOptions {
         let mut sweeps = Vec::new();
         for number in 1..=self.repeat {
             for mut config in variants.iter().cloned() {
-                let mut directory = PathBuf::from(config.info.variant.directory());
+                let mut directory = PathBuf::from(config.info.origin.variant.directory());
                 if self.repeat > 1 {
                     directory.push(number.to_string());
                     config.repetition = Some(number);
-                    if let Some(invocation) = &mut config.info.invocation {
+                    if let Some(invocation) = &mut config.info.origin.invocation {
                         invocation.repeat = Some(self.repeat);
                     }
                 }
@@ -76,8 +76,8 @@ fn begin_repetition(session: &mut Session, sweeps: &mut [Config], repeat: u16) {
     session.console.note(&format!("run {number} of {repeat}"));
     for sweep in sweeps {
         // Resumed results without an invocation are identified by their time, which has to stay.
-        if sweep.info.invocation.is_some() {
-            sweep.info.begun = now();
+        if sweep.info.origin.invocation.is_some() {
+            sweep.info.origin.begun = now();
         }
     }
 }

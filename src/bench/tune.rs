@@ -58,7 +58,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let seconds = trial_seconds + f64::from(longer_runs) * max_duration.as_f64();
     if longer_runs > 0 {
         session.console.announce_trials(trial_seconds, seconds);
-    } else if session.config().info.until_decided {
+    } else if session.config().info.settings.until_decided {
         let explanation = ", but each run ends as soon as its objective is decided";
         session.console.announce(seconds, explanation);
     } else {
@@ -133,7 +133,7 @@ struct Candidate {
 impl Candidate {
     async fn run(session: &mut Session, config: Config, rate: Rate) -> Result<Self, Failure> {
         let info = &config.info;
-        let length = if info.until_decided {
+        let length = if info.settings.until_decided {
             ", until it is decided (--max-seconds limits that)"
         } else {
             ""
@@ -161,7 +161,7 @@ impl Candidate {
         let step = &self.step;
         context.assess(step).needs_longer_run()
             && context.can_be_decided(step, max_duration)
-            && !self.config.info.until_decided
+            && !self.config.info.settings.until_decided
     }
 
     /// Runs the candidate again, until the objective is decided or `max_duration` has passed.
@@ -178,7 +178,7 @@ impl Candidate {
         };
         timing.limit_duration(max_duration);
         let mut longer = session.retimed(&self.config, timing)?;
-        longer.info.until_decided = true;
+        longer.info.settings.until_decided = true;
         *self = Self::run(session, longer, self.step.rate).await?;
         Ok(())
     }

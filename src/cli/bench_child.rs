@@ -44,7 +44,7 @@ impl BenchChild {
                 .map_err(|error| invalid_role(error.kind()))?;
             role.anchor = usable_anchor(&role.anchor);
 
-            match &role.info.kafka {
+            match &role.info.environment.kafka {
                 Some(kafka) => {
                     run_on_kafka(&role, &Cluster::for_child(kafka).map_err(report_failure)?).await
                 }
@@ -64,14 +64,16 @@ async fn run_on_kafka(role: &Role, cluster: &Cluster) -> Result<Exit, Failure> {
 }
 
 async fn run_on_table(role: &Role, mut storage: StorageArgs) -> Result<Exit, Failure> {
-    storage.no_hedging = !role.info.hedging;
+    storage.no_hedging = !role.info.requests.hedging;
     storage.deadlines = role.info.deadlines.requests;
     let path: LakePath = role.topic.parse().map_err(invalid_role)?;
     let config = storage.resolve_lake(&path)?;
 
     // The bench has checked the store, so its children only connect.
     let connect = Box::pin(async {
-        let store = connect_store(config).await?.with_hedging(role.info.hedging);
+        let store = connect_store(config)
+            .await?
+            .with_hedging(role.info.requests.hedging);
         let table = Table::new(&store, &path, storage.flags())?;
         Ok(table.for_test_messages())
     });

@@ -37,7 +37,7 @@ pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
     }
 
     // An undisturbed run on the priced store shows what that store really takes.
-    let is_disturbed = info.store_traits.has_faults
+    let is_disturbed = info.environment.store_traits.has_faults
         || step.producer.store_stalls.count > 0
         || step.latency_shift.is_some()
         || is_uneven(step);

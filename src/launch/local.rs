@@ -79,7 +79,7 @@ impl Launcher for Local {
         let mut role = role.clone();
         // Only the server needs the fault rules, and they may be too large for an environment
         // variable.
-        role.info.faults = None;
+        role.info.environment.faults = None;
         let json = serde_json::to_string(&role)?;
 
         // The first three arguments label the child in a list of processes.

@@ -1,4 +1,7 @@
 //! The description of a run, which its result stores and each of its roles gets.
+//!
+//! Its fields are grouped by purpose. The groups are flattened, so a file doesn't show them. A
+//! comparison of runs takes whole groups, so a field's group decides whether the field counts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,13 +28,38 @@ use s3mq_queue::Poll;
 /// What all rates of a sweep have in common.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RunInfo {
+    #[serde(flatten)]
+    pub(crate) origin: RunOrigin,
+    /// The tags that the user gave.
+    pub(crate) tags: BTreeMap<String, String>,
+    #[serde(flatten)]
+    pub(crate) environment: Environment,
+    /// The deadlines of the run.
+    pub(crate) deadlines: Deadlines,
+    /// The options of each rate.
+    #[serde(flatten)]
+    pub(crate) settings: RunSettings,
+    #[serde(flatten)]
+    pub(crate) content: MessageContent,
+    #[serde(flatten)]
+    pub(crate) compression: CompressionEstimates,
+    #[serde(flatten)]
+    pub(crate) requests: RequestSettings,
+    #[serde(flatten)]
+    pub(crate) pricing: Pricing,
+    #[serde(flatten)]
+    pub(crate) price_basis: PriceBasis,
+    #[serde(flatten)]
+    pub(crate) goals: Goals,
+}
+
+/// Which build and which command made the run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct RunOrigin {
     /// s3mq's version and commit.
     pub(crate) version: String,
     /// Version of delta-rs.
     pub(crate) deltalake_version: String,
-    /// How s3mq was built: `release` if it is fully optimized, `debug` if it has debug assertions,
-    /// or else `opt-level N`.
-    pub(crate) build_profile: String,
     /// When the sweep began (RFC 3339, UTC); empty if it resumes results that don't say.
     pub(crate) begun: String,
     /// The command that made the result; older results lack it.
@@ -40,15 +68,18 @@ pub(crate) struct RunInfo {
     /// The options that the bench has varied, with their values in this sweep.
     #[serde(default, skip_serializing_if = "Variant::is_empty")]
     pub(crate) variant: Variant,
-    /// The tags that the user gave.
-    pub(crate) tags: BTreeMap<String, String>,
+}
+
+/// What the run was made on: the build, the store or cluster, and the machines.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Environment {
+    /// How s3mq was built: `release` if it is fully optimized, `debug` if it has debug assertions,
+    /// or else `opt-level N`.
+    pub(crate) build_profile: String,
     /// The store in words, without secrets.
     pub(crate) store: String,
     /// What the store is, by its address, the options and its `Server` header.
     pub(crate) store_traits: StoreTraits,
-    /// The region of a store of AWS, if it is known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) region: Option<String>,
     /// The cluster and the client's settings, if Kafka carried the messages. The options of tables
     /// and stores then have no meaning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,15 +94,16 @@ pub(crate) struct RunInfo {
     /// Deprecated: the values of `--delay`, which `faults` has as rules.
     #[serde(default)]
     pub(crate) delays: String,
-    /// The deadlines of the run.
-    pub(crate) deadlines: Deadlines,
-    /// The options of each rate.
-    #[serde(flatten)]
-    pub(crate) settings: RunSettings,
-    /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and
-    /// `measured_seconds` were only limits. The producers' `sending_seconds` is its length.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) until_decided: bool,
+    /// The machine of the bench. Without a fleet, the roles ran on it.
+    pub(crate) machine: Machine,
+    /// What takes the place of `machine` and `store` for a fleet. Older results lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) worker_settings: Option<WorkerSettings>,
+}
+
+/// What the messages contain.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct MessageContent {
     /// Size and format of the messages.
     #[serde(flatten)]
     pub(crate) message: MessageArgs,
@@ -85,6 +117,11 @@ pub(crate) struct RunInfo {
     /// Kafka. `message_bytes` is the size of their JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rows: Option<RowsInfo>,
+}
+
+/// How well the messages compress, which follows from their content.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct CompressionEstimates {
     /// The share of a data file's bytes that zstd leaves, estimated from the payload file's
     /// records or from `compression_ratio`; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,6 +134,11 @@ pub(crate) struct RunInfo {
     /// `compression_ratio` is set, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_batches: Option<KafkaBatches>,
+}
+
+/// How the roles made their requests to the store.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct RequestSettings {
     /// How the consumer polled.
     pub(crate) poll: PollPolicy,
     /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
@@ -108,12 +150,27 @@ pub(crate) struct RunInfo {
     pub(crate) hedging: bool,
     /// Whether bodies were left out of request signatures.
     pub(crate) unsigned_payload: bool,
+}
+
+/// What the run is billed at.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Pricing {
     /// The average rate, in messages a second. Runs at higher rates are billed at this rate. `None`
     /// if each run is billed at its own rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) average_rate: Option<Rate>,
     /// The prices of requests and storage.
     pub(crate) prices: Prices,
+    /// The price of a broker to compare with, in US dollars a month; `None` if not given.
+    pub(crate) broker_usd_per_month: Option<f64>,
+}
+
+/// Where the prices come from, and what the estimates beside the bill assume.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct PriceBasis {
+    /// The region of a store of AWS, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) region: Option<String>,
     /// Whether the user gave prices for the store, with `--prices`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) prices_given: bool,
@@ -129,18 +186,16 @@ pub(crate) struct RunInfo {
     /// Whether `kafka_prices` describes the user's own cluster, from a `[kafka]` section.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) kafka_prices_given: bool,
+}
+
+/// What the run is judged by.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Goals {
     /// The conditions that rates should meet, as `--assert` and `--slo` take them.
     pub(crate) objective: Vec<String>,
     /// The conditions of `objective` that `--assert` gave. Every variant must meet them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) asserted: Vec<String>,
-    /// The price of a broker to compare with, in US dollars a month; `None` if not given.
-    pub(crate) broker_usd_per_month: Option<f64>,
-    /// The machine of the bench. Without a fleet, the roles ran on it.
-    pub(crate) machine: Machine,
-    /// What takes the place of `machine` and `store` for a fleet. Older results lack it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) worker_settings: Option<WorkerSettings>,
 }
 
 /// The command that made a result. A bench with `--resume` continues the invocation whose rates it
@@ -173,14 +228,15 @@ impl RunInfo {
         let mut info = self.clone();
         info.settings = info.settings.resolve(timing, self.transport())?;
         let poll = info
+            .requests
             .poll
             .polling(info.settings.commit_interval, given_poll_interval_ms);
-        info.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
+        info.requests.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
         Ok(info)
     }
 
     pub(crate) fn transport(&self) -> TransportKind {
-        if self.kafka.is_some() {
+        if self.environment.kafka.is_some() {
             TransportKind::Kafka
         } else {
             TransportKind::Delta
@@ -196,16 +252,18 @@ impl RunInfo {
     }
 
     pub(crate) fn polls_at_fixed_times(&self) -> bool {
-        self.poll == PollPolicy::Fixed
+        self.requests.poll == PollPolicy::Fixed
     }
 
     /// How the consumers poll.
     pub(crate) fn polling(&self) -> Poll {
         // The flag takes whole milliseconds, so an interval with a fraction must be the default.
-        let ms = self.poll_interval_ms.round();
-        let is_whole = (self.poll_interval_ms - ms).abs() < 1e-3;
+        let ms = self.requests.poll_interval_ms.round();
+        let is_whole = (self.requests.poll_interval_ms - ms).abs() < 1e-3;
         let given_ms = is_whole.then_some(ms as u64);
-        self.poll.polling(self.settings.commit_interval, given_ms)
+        self.requests
+            .poll
+            .polling(self.settings.commit_interval, given_ms)
     }
 
     /// The time between two polls of a consumer while no messages are sent.
@@ -216,10 +274,10 @@ impl RunInfo {
     /// Why the figures don't describe the real store: a latency model, or injected faults.
     pub(crate) fn injected(&self) -> Vec<String> {
         let mut reasons = Vec::new();
-        if let Some(model) = &self.store_model {
+        if let Some(model) = &self.environment.store_model {
             reasons.push(format!("modelled: {}", model.name));
         }
-        if let Some(faults) = &self.faults {
+        if let Some(faults) = &self.environment.faults {
             reasons.push(format!("faults injected: {}", faults.file));
         }
         reasons
@@ -253,7 +311,7 @@ impl RunInfo {
 
     /// How many bytes an average message counts towards a full data file.
     pub(crate) fn mean_bytes_in_batch(&self) -> f64 {
-        match &self.rows {
+        match &self.content.rows {
             Some(rows) => rows.mean_bytes,
             None => self.mean_message_bytes(),
         }
@@ -261,7 +319,7 @@ impl RunInfo {
 
     /// Like [`Self::mean_message_bytes`], for the messages that a run has sent.
     pub(crate) fn sent_message_bytes(&self, step: &StepReport) -> f64 {
-        if self.payload_file.is_none() {
+        if self.content.payload_file.is_none() {
             return self.mean_message_bytes();
         }
         self.mean_message_bytes() * step.size_factor(self.expected_data_bytes())
@@ -269,7 +327,7 @@ impl RunInfo {
 
     /// What an average message adds to a producer's `data_bytes`.
     pub(crate) fn expected_data_bytes(&self) -> f64 {
-        match &self.rows {
+        match &self.content.rows {
             // A row includes its key. The rows were measured with keys of one digit.
             Some(rows) => rows.mean_bytes + (self.mean_key_bytes() - 1.0).max(0.0),
             None => self.mean_message_bytes(),
@@ -278,9 +336,9 @@ impl RunInfo {
 
     /// Mean size of a message without its key, in bytes. For a row, this is the size of its JSON.
     pub(crate) fn mean_message_bytes(&self) -> f64 {
-        match &self.payload_file {
+        match &self.content.payload_file {
             Some(file) => file.mean_bytes,
-            None => self.message.bytes() as f64,
+            None => self.content.message.bytes() as f64,
         }
     }
 }

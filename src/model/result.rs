@@ -1,7 +1,7 @@
 //! The result of one rate of a sweep, with its whole configuration.
 //!
-//! Add new fields to [`RunInfo`] and [`StepReport`]. The public types that they contain are part of
-//! the released API, and must not change.
+//! Add new fields to the groups of [`RunInfo`] and to [`StepReport`]. The public types that they
+//! contain are part of the released API, and must not change.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

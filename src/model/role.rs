@@ -126,14 +126,14 @@ impl Role {
             ..self.clone()
         };
         let info = &mut role.info;
-        info.store.clear();
-        info.worker_settings = None;
-        info.store_model = None;
-        info.faults = None;
+        info.environment.store.clear();
+        info.environment.worker_settings = None;
+        info.environment.store_model = None;
+        info.environment.faults = None;
         info.tags.clear();
-        info.prices.name.clear();
-        info.prices.source.clear();
-        if let Some(payload) = &mut info.payload_file {
+        info.pricing.prices.name.clear();
+        info.pricing.prices.source.clear();
+        if let Some(payload) = &mut info.content.payload_file {
             payload.file.clear();
         }
         role
@@ -158,7 +158,12 @@ impl Role {
 
     /// The payload file on this host, if the bench has one.
     pub(crate) fn payload_file(&self) -> PayloadFileArgs {
-        let format = self.info.payload_file.as_ref().map(|file| file.format);
+        let format = self
+            .info
+            .content
+            .payload_file
+            .as_ref()
+            .map(|file| file.format);
         PayloadFileArgs {
             payload_file: self.paths.payload.clone(),
             payload_format: format.unwrap_or_default(),
@@ -172,14 +177,14 @@ impl Role {
         let schedule = self.schedule();
         refuse_empty_schedule(schedule)?;
 
-        let mut message = info.message.clone();
-        if info.payload_file.is_some() {
+        let mut message = info.content.message.clone();
+        if info.content.payload_file.is_some() {
             // With a payload file, `message_size` only records the mean size of the file's records,
             // so it must not be used as a setting.
             message.message_size = None;
         }
         message.size().map_err(Failure::usage)?;
-        let rows = info.rows.as_ref().map(|rows| rows.table.clone());
+        let rows = info.content.rows.as_ref().map(|rows| rows.table.clone());
         let records = self.payload_file().read_for(rows.as_ref())?;
 
         // Only one process at a time can maintain a table.
@@ -198,7 +203,7 @@ impl Role {
             commits_together: run.has_group_commit,
             max_batch_bytes: run.client.max_batch_bytes(),
             message,
-            compression_ratio: info.compression_ratio,
+            compression_ratio: info.content.compression_ratio,
             records: records.map(Arc::new),
             rows,
             keys: run.keys(),
@@ -206,7 +211,7 @@ impl Role {
             table: TableSettings {
                 client: run.client,
                 append_to_existing: false,
-                uses_notifications: info.notifications,
+                uses_notifications: info.requests.notifications,
                 checkpoint_interval: run.given_checkpoint_interval(),
                 retention,
                 keep_unacknowledged: false,
@@ -258,14 +263,14 @@ impl Role {
                 wait_timeout: no_timeout,
                 commit_interval: run.commit_interval.as_duration(),
                 poll: self.info.polling(),
-                uses_notifications: self.info.notifications,
+                uses_notifications: self.info.requests.notifications,
                 flow: defaults(),
             },
             output: OutputSettings {
                 client: self.info.client(),
                 files: self.paths.results.clone(),
                 commit_interval: run.commit_interval,
-                poll: self.info.poll,
+                poll: self.info.requests.poll,
                 has_bursts: run.arrival == Arrival::Burst,
             },
         }

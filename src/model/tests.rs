@@ -5,7 +5,7 @@ use clap::Parser;
 
 use super::config::{CompressibilityArgs, MessageArgs, PollArgs, defaults};
 use super::cost::Prices;
-use super::info::RunInfo;
+use super::info::{Environment, MessageContent, Pricing, RequestSettings, RunInfo};
 use super::record::Record;
 use super::result::{Deadlines, ResultFile};
 use super::run::RunSettings;
@@ -40,57 +40,48 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         ..
     } = Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
     let run = run.resolve(Default::default()).unwrap();
+    let polling = poll.resolve(run.commit_interval).unwrap();
     RunInfo {
-        deltalake_version: String::new(),
-        version: String::new(),
-        build_profile: String::new(),
-        begun: String::new(),
-        invocation: None,
-        variant: Default::default(),
+        origin: Default::default(),
         tags: Default::default(),
-        store: String::new(),
-        store_traits: Default::default(),
-        kafka: None,
-        workers: None,
-        until_decided: false,
-        store_model: None,
-        faults: None,
-        delays: String::new(),
+        environment: Environment {
+            build_profile: String::new(),
+            store: String::new(),
+            store_traits: Default::default(),
+            kafka: None,
+            workers: None,
+            store_model: None,
+            faults: None,
+            delays: String::new(),
+            machine: Machine::this(),
+            worker_settings: None,
+        },
         deadlines: Deadlines {
             requests: defaults(),
             drain_timeout_seconds: Seconds::whole(60),
         },
-        poll_interval_ms: poll
-            .resolve(run.commit_interval)
-            .unwrap()
-            .interval()
-            .as_secs_f64()
-            * 1e3,
-        notifications: poll.uses_notifications(),
         settings: run,
-        message,
-        compression_ratio: compressibility.compression_ratio,
-        payload_file: None,
-        rows: None,
-        zstd_share: None,
-        sampled_compression_ratio: None,
-        kafka_batches: None,
-        kafka_prices_given: false,
-        poll: poll.policy(),
-        hedging: true,
-        unsigned_payload: true,
-        prices: Prices::named("s3-standard").unwrap().unwrap(),
-        prices_given: false,
-        priced_store: None,
-        kms_per_million: None,
-        kafka_prices: Default::default(),
-        region: None,
-        average_rate: None,
-        objective: Vec::new(),
-        asserted: Vec::new(),
-        broker_usd_per_month: None,
-        machine: Machine::this(),
-        worker_settings: None,
+        content: MessageContent {
+            message,
+            compression_ratio: compressibility.compression_ratio,
+            payload_file: None,
+            rows: None,
+        },
+        compression: Default::default(),
+        requests: RequestSettings {
+            poll_interval_ms: polling.interval().as_secs_f64() * 1e3,
+            notifications: poll.uses_notifications(),
+            poll: poll.policy(),
+            hedging: true,
+            unsigned_payload: true,
+        },
+        pricing: Pricing {
+            prices: Prices::named("s3-standard").unwrap().unwrap(),
+            average_rate: None,
+            broker_usd_per_month: None,
+        },
+        price_basis: Default::default(),
+        goals: Default::default(),
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
 
     let retention_seconds = info.settings.retention.map(Seconds::as_f64);
     let when = Stored::retention_phrase(retention_seconds);
-    let note = billed_at(info.average_rate);
+    let note = billed_at(info.pricing.average_rate);
     format!("in production, {when}:\n{table}{note}\n")
 }
 
@@ -75,8 +75,8 @@ fn cost_heading(info: &RunInfo) -> String {
     format!(
         "$/month{pace} at the prices of {} as of {}, without a NAT gateway, transfer out of the \
          region and replication, {producers} producer{}, {consumers} consumer{}:\n",
-        info.prices.name,
-        info.prices.as_of,
+        info.pricing.prices.name,
+        info.pricing.prices.as_of,
         plural(producers),
         plural(consumers)
     )
@@ -85,7 +85,7 @@ fn cost_heading(info: &RunInfo) -> String {
 /// The bill of a rate, with a column for each charge. A rate that was resumed from an older release
 /// has only the total, so its charges are dashes.
 fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
-    let has_machines = info.prices.machines_hour > 0.0;
+    let has_machines = info.pricing.prices.machines_hour > 0.0;
     let mut row = vec![("rate/s", step.rate.grouped())];
     for (name, usd) in step.bill.unwrap_or_default().parts.named() {
         if name == "machines" && !has_machines {
@@ -132,7 +132,7 @@ fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
             step.rate.grouped()
         ));
     }
-    if let Some(usd) = info.kms_per_million {
+    if let Some(usd) = info.price_basis.kms_per_million {
         text.push_str(&format!(
             "with a call to KMS for each object that is written or read, at {usd} $/million\n"
         ));
@@ -171,7 +171,7 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
              ends; the requests of retention are calculated for a table of that age\n"
         ));
     }
-    if info.prices.machines_hour > 0.0 {
+    if info.pricing.prices.machines_hour > 0.0 {
         let usd = dollars(last_step.cost.machines_usd_per_month);
         text.push_str(&format!(
             "the machines of the store cost {usd} a month, whatever their load\n"

@@ -54,7 +54,7 @@ impl fmt::Display for DryRun<'_> {
         }
 
         // The average rate can't be varied, so any plan has it.
-        write_wrapped(f, &billed_at(first.info.average_rate))?;
+        write_wrapped(f, &billed_at(first.info.pricing.average_rate))?;
         writeln!(f)?;
         if self.shows_dollars {
             self.write_notes_on_costs(f)?;
@@ -168,7 +168,7 @@ impl Plan {
             .settings
             .check_processes(MAX_LOCAL_PROCESSES)
             .is_ok();
-        !fits_one_host && self.info.workers.is_none()
+        !fits_one_host && self.info.environment.workers.is_none()
     }
 
     /// Writes the table of what each rate needs of a store, and its title.
@@ -190,7 +190,7 @@ impl Plan {
 
     /// Writes the table with the bill of each rate, and its title.
     fn write_bills(&self, f: &mut fmt::Formatter<'_>, variant_note: &str) -> fmt::Result {
-        let kms = if self.info.kms_per_million.is_some() {
+        let kms = if self.info.price_basis.kms_per_million.is_some() {
             ", with a call to KMS for each object"
         } else {
             ""

@@ -63,7 +63,8 @@ fn paragraphs(parts: &[String]) -> String {
 /// faults, where these apply.
 fn simulation_notes(info: &RunInfo, steps: &[StepReport]) -> Vec<String> {
     let mut notes = info.injected();
-    let is_simulated = info.store_traits.is_modelled || info.store_traits.has_faults;
+    let is_simulated =
+        info.environment.store_traits.is_modelled || info.environment.store_traits.has_faults;
     if notes.is_empty() && is_simulated {
         // The bench didn't start this store, so only the `Server` header tells what it simulates.
         let server = steps
@@ -197,7 +198,7 @@ pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
 
 fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
     let info = &sweep.rates[0].info;
-    let mut line = format!("{name}: {}", info.store);
+    let mut line = format!("{name}: {}", info.environment.store);
     if let Some(server) = &sweep.first().producer.store_server {
         line.push_str(&format!(" ({server})"));
     }
@@ -214,22 +215,22 @@ fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
         line.push_str(&format!(", client: {client}"));
     }
     if info.client() == Some(Client::Deltalake) {
-        line.push_str(&format!(" {}", info.deltalake_version));
+        line.push_str(&format!(" {}", info.origin.deltalake_version));
     }
-    let begun = if info.begun.is_empty() {
+    let begun = if info.origin.begun.is_empty() {
         UNKNOWN
     } else {
-        &info.begun
+        &info.origin.begun
     };
-    line.push_str(&format!("; begun {begun}, s3mq {}", info.version));
+    line.push_str(&format!("; begun {begun}, s3mq {}", info.origin.version));
     line
 }
 
 /// The size of the messages, and the numbers of producers and consumers.
 fn describe_workload(info: &RunInfo) -> String {
-    let messages = match info.rows {
-        Some(_) => format!("rows of {} bytes as JSON", info.message.bytes()),
-        None => format!("messages of {} bytes", info.message.bytes()),
+    let messages = match info.content.rows {
+        Some(_) => format!("rows of {} bytes as JSON", info.content.message.bytes()),
+        None => format!("messages of {} bytes", info.content.message.bytes()),
     };
     let run = &info.settings;
     let mut text = format!(

@@ -45,9 +45,9 @@ fn heading(info: &RunInfo, steps: &[StepReport]) -> String {
     let store = steps
         .iter()
         .find_map(|step| step.producer.store_server.as_ref())
-        .unwrap_or(&info.store);
+        .unwrap_or(&info.environment.store);
     let messages = describe_messages(info);
-    let settings = match &info.kafka {
+    let settings = match &info.environment.kafka {
         Some(kafka) => kafka_settings(kafka),
         None => format!(
             "{}, client {}",
@@ -55,16 +55,19 @@ fn heading(info: &RunInfo, steps: &[StepReport]) -> String {
             info.settings.client
         ),
     };
-    format!("{store}, {messages}, {settings}, begun {}:\n", info.begun)
+    format!(
+        "{store}, {messages}, {settings}, begun {}:\n",
+        info.origin.begun
+    )
 }
 
 fn describe_messages(info: &RunInfo) -> String {
-    let Some(payload) = &info.payload_file else {
-        return format!("{}-byte messages", info.message.bytes());
+    let Some(payload) = &info.content.payload_file else {
+        return format!("{}-byte messages", info.content.message.bytes());
     };
     let file = payload.file.display();
     let mean_bytes = payload.mean_bytes;
-    if info.rows.is_some() {
+    if info.content.rows.is_some() {
         format!("rows of {file} ({mean_bytes:.1} bytes of JSON on average)")
     } else {
         format!("messages of {file} ({mean_bytes:.1} bytes on average)")

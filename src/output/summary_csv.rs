@@ -30,7 +30,7 @@ pub(crate) struct SummedSweep {
 /// The bytes of the file that covers all variants. It has further columns for the repetition, and
 /// for each varied option.
 pub(crate) fn summary_of_variants(sweeps: &[&SummedSweep]) -> Vec<u8> {
-    let names = varied_names(sweeps.iter().map(|sweep| &sweep.info.variant));
+    let names = varied_names(sweeps.iter().map(|sweep| &sweep.info.origin.variant));
     let mut rows = Vec::new();
     for sweep in sweeps {
         for step in &sweep.steps {
@@ -38,7 +38,7 @@ pub(crate) fn summary_of_variants(sweeps: &[&SummedSweep]) -> Vec<u8> {
             row.count("repetition", sweep.repetition.into());
             for name in &names {
                 let column = format!("vary_{}", name.replace('-', "_"));
-                let option = sweep.info.variant.get(name);
+                let option = sweep.info.origin.variant.get(name);
                 row.text(&column, option.map_or("", |option| &option.value));
             }
             add_client(&mut row, &sweep.info);
@@ -129,7 +129,7 @@ impl SummaryRow {
         add_confidence(&mut row, step);
         let context = RunContext::new(info);
         add_bill_and_objective(&mut row, info, &context, step);
-        row.text("variant", &info.variant.to_text());
+        row.text("variant", &info.origin.variant.to_text());
         row.flag("lost_is_incomplete", step.consumer.lost_is_incomplete());
         row.usd(
             "bill_with_all_commits_usd_per_month",
@@ -315,8 +315,8 @@ fn add_memory_and_stalls(row: &mut SummaryRow, step: &StepReport) {
 
 fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let run = &info.settings;
-    row.text("store", &info.store);
-    row.text("begun", &info.begun);
+    row.text("store", &info.environment.store);
+    row.text("begun", &info.origin.begun);
     row.count("producers", run.producers.into());
     row.count("consumers", run.consumers.into());
     row.count("tables", run.tables.into());
@@ -327,7 +327,7 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     row.flag("group_commit", run.has_group_commit);
     row.count("keys", run.key_count.unwrap_or(0).into());
     row.text("partition_by", &value_name(&run.partition_by));
-    row.count("message_bytes", info.message.bytes() as u64);
+    row.count("message_bytes", info.content.message.bytes() as u64);
     row.rate("megabytes_per_second", info.megabytes_per_second(step));
 }
 
@@ -335,8 +335,16 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
 fn add_transport(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     // A store model and injected faults are named, because the figures then don't describe the
     // store itself.
-    let model = info.store_model.as_ref().map(|model| model.name.as_str());
-    let faults = info.faults.as_ref().map(|faults| faults.file.as_str());
+    let model = info
+        .environment
+        .store_model
+        .as_ref()
+        .map(|model| model.name.as_str());
+    let faults = info
+        .environment
+        .faults
+        .as_ref()
+        .map(|faults| faults.file.as_str());
     let server = step.producer.store_server.as_deref();
     row.text("store_model", model.unwrap_or_default());
     row.text("faults", faults.unwrap_or_default());
@@ -352,7 +360,7 @@ fn add_transport(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
         None => row.empty("commits_notified"),
     }
     row.time_us("round_trips", step.round_trips_us);
-    row.text("delays", &info.delays);
+    row.text("delays", &info.environment.delays);
     row.text("transport", &step.transport.to_string());
     row.seconds("clock_uncertainty", step.uncertainty_seconds());
     row.count("lost_leases", step.lost_leases.len() as u64);
@@ -422,10 +430,8 @@ mod tests {
             ("p99<100ms", Some("missed")),
             ("7:p99<100ms", None),
         ] {
-            let info = RunInfo {
-                objective: vec![limit.to_owned()],
-                ..crate::model::tests::info_of("")
-            };
+            let mut info = crate::model::tests::info_of("");
+            info.goals.objective = vec![limit.to_owned()];
             assert_eq!(
                 summary_json(&info, &step)["objective"].as_str(),
                 said,

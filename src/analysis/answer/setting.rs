@@ -105,13 +105,13 @@ pub(super) fn roles_in_words(info: &RunInfo) -> String {
 
 /// Names the build, and the machine or the workers that ran the roles.
 fn origin(info: &RunInfo) -> String {
-    let mut text = format!("s3mq {}", info.version);
-    if !matches!(info.build_profile.as_str(), "release" | "") {
+    let mut text = format!("s3mq {}", info.origin.version);
+    if !matches!(info.environment.build_profile.as_str(), "release" | "") {
         text += ", not fully optimized,";
     }
-    if let Some(workers) = info.workers {
+    if let Some(workers) = info.environment.workers {
         return format!("{text} on {}.", counted(workers.into(), "worker"));
     }
-    let processors = counted(info.machine.processors as u64, "processor");
-    format!("{text} on {processors} ({}).", info.machine.cpu)
+    let processors = counted(info.environment.machine.processors as u64, "processor");
+    format!("{text} on {processors} ({}).", info.environment.machine.cpu)
 }

@@ -45,7 +45,6 @@ mod tests {
     use crate::analysis::judge::result_set::Kind;
     use crate::cost::KafkaSide;
     use crate::fixtures::{answer_of, nothing_measured, sweep_of};
-    use crate::model::info::RunInfo;
     use crate::model::result::{Outcome, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
@@ -345,20 +344,18 @@ mod tests {
                 kind,
                 ..Default::default()
             };
-            let info = RunInfo {
-                store,
-                store_traits,
-                region: case.region.map(str::to_owned),
-                priced_store: case.priced_store,
-                prices_given: true,
-                ..info_of("")
-            };
+            let mut info = info_of("");
+            info.environment.store = store;
+            info.environment.store_traits = store_traits;
+            info.price_basis.region = case.region.map(str::to_owned);
+            info.price_basis.priced_store = case.priced_store;
+            info.price_basis.prices_given = true;
 
             let words = [
                 "requests a second",
                 "objects",
                 case.words,
-                &info.prices.name,
+                &info.pricing.prices.name,
             ];
             let text = assert_says(
                 &RunContext::new(&info),

@@ -325,7 +325,7 @@ impl<'a> Columns<'a> {
             varied_names,
             shows_throughput: steps
                 .iter()
-                .any(|(sweep, _)| sweep.info().message.bytes() != STAMP_BYTES),
+                .any(|(sweep, _)| sweep.info().content.message.bytes() != STAMP_BYTES),
             common_prices,
             has_several_rates: rates.len() > 1,
             shows_dollars: steps.iter().any(|(sweep, _)| sweep.context.shows_dollars()),

@@ -72,24 +72,25 @@ pub(crate) struct RunContext {
 impl RunContext {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let deployment = Deployment::new(info);
-        let has_own_prices = info.priced_store == Some(info.store_traits.kind);
+        let has_own_prices =
+            info.price_basis.priced_store == Some(info.environment.store_traits.kind);
         let is_in_other_region = has_own_prices && !deployment.is_billed;
         let other_region = if is_in_other_region {
-            info.region.clone()
+            info.price_basis.region.clone()
         } else {
             None
         };
 
         Self {
-            objective: parse_conditions(&info.objective),
-            asserted: parse_conditions(&info.asserted),
-            variant: info.variant.clone(),
-            kafka: info.kafka.clone(),
-            prices: info.prices.name.clone(),
+            objective: parse_conditions(&info.goals.objective),
+            asserted: parse_conditions(&info.goals.asserted),
+            variant: info.origin.variant.clone(),
+            kafka: info.environment.kafka.clone(),
+            prices: info.pricing.prices.name.clone(),
             is_unpriced: is_unpriced(info, None),
-            store: info.store_traits,
-            signs_payloads: !info.unsigned_payload,
-            region: info.region.clone(),
+            store: info.environment.store_traits,
+            signs_payloads: !info.requests.unsigned_payload,
+            region: info.price_basis.region.clone(),
             other_region,
             workload: Workload::new(info),
             deployment,
@@ -102,8 +103,12 @@ impl RunContext {
             has_bursts: info.settings.arrival == Arrival::Burst,
             warmup_seconds: info.settings.warmup_seconds,
             planned_seconds: info.settings.duration.as_f64(),
-            may_run_auto: !info.until_decided && info.settings.consumer_pause.is_none(),
-            info_on_store: info.kafka.is_none().then(|| Arc::new(info.clone())),
+            may_run_auto: !info.settings.until_decided && info.settings.consumer_pause.is_none(),
+            info_on_store: info
+                .environment
+                .kafka
+                .is_none()
+                .then(|| Arc::new(info.clone())),
         }
     }
 
@@ -210,15 +215,16 @@ impl RunContext {
 /// Whether no prices apply to a run's store, and no option asks for a bill. `server` is the store's
 /// `Server` header. If the store is a separate `s3mq serve` process, that header names its model.
 pub(crate) fn is_unpriced(info: &RunInfo, server: Option<&str>) -> bool {
-    let model = match &info.store_model {
+    let model = match &info.environment.store_model {
         Some(model) => Some(model.name.as_str()),
         None => server.and_then(model_in_header),
     };
-    let is_amazons =
-        info.store_traits.kind.is_aws() || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
+    let is_amazons = info.environment.store_traits.kind.is_aws()
+        || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
     // Older results lack `prices_given`, but prices other than the default must have been given.
-    let has_prices = info.prices_given || info.priced_store != Some(StoreKind::Aws);
-    let has_broker = info.kafka.is_some() || KafkaSide::new(info).is_asked_for();
+    let has_prices =
+        info.price_basis.prices_given || info.price_basis.priced_store != Some(StoreKind::Aws);
+    let has_broker = info.environment.kafka.is_some() || KafkaSide::new(info).is_asked_for();
 
     !is_amazons && !has_prices && !has_broker
 }

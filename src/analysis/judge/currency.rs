@@ -49,8 +49,8 @@ mod tests {
             ),
         ] {
             let mut info = info_of("");
-            info.priced_store = Some(StoreKind::Aws);
-            info.store_traits.kind = kind;
+            info.price_basis.priced_store = Some(StoreKind::Aws);
+            info.environment.store_traits.kind = kind;
             assert_eq!(is_unpriced(&info, Some(server)), !has_dollars, "{server}");
         }
     }

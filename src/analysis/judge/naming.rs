@@ -109,8 +109,8 @@ fn phrase(setting: &str, sweep: &Sweep) -> Phrase {
         "producers" | "consumers" | "tables" | "keys" => format!("{value} {setting}"),
         "autocommit_duration_ms" => interval_name(info.settings.commit_interval),
         "seconds_to_stream" => format!("runs of {} s", info.settings.duration),
-        "message_bytes" => format!("{} bytes", grouped(info.message.bytes() as u64)),
-        "store" => match &info.store_model {
+        "message_bytes" => format!("{} bytes", grouped(info.content.message.bytes() as u64)),
+        "store" => match &info.environment.store_model {
             Some(model) => format!("modelled {}", model.name),
             None => sweep.context.label(sweep.first()).to_owned(),
         },

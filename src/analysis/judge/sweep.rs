@@ -235,6 +235,6 @@ impl Sweep {
 
 /// Whether these runs cover more than one variant of a bench.
 pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> bool {
-    let variants = runs.into_iter().map(|info| &info.variant);
+    let variants = runs.into_iter().map(|info| &info.origin.variant);
     distinct(variants.filter(|variant| !variant.is_empty())).len() > 1
 }

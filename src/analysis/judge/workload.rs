@@ -26,12 +26,12 @@ impl Workload {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let mut workload = Self {
             bytes: info.mean_message_bytes().round() as u64,
-            is_rows: info.rows.is_some(),
+            is_rows: info.content.rows.is_some(),
             has_group_commit: info.settings.has_group_commit,
             client: info.client(),
             ..Self::default()
         };
-        match &info.kafka {
+        match &info.environment.kafka {
             Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
             None => workload.interval = Some(info.settings.commit_interval),
         }

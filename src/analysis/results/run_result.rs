@@ -153,7 +153,7 @@ pub(crate) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, R
 pub(crate) fn mixed_setting(results: &[RunResult]) -> Option<String> {
     let undated: Vec<_> = results
         .iter()
-        .filter(|result| result.info.begun.is_empty())
+        .filter(|result| result.info.origin.begun.is_empty())
         .map(RunResult::settings)
         .collect();
     if let Some(setting) = differing_settings(&undated, Settings::retain_sweep_wide).pop_first() {
@@ -162,6 +162,6 @@ pub(crate) fn mixed_setting(results: &[RunResult]) -> Option<String> {
 
     let versions_differ = results
         .windows(2)
-        .any(|pair| pair[0].info.version != pair[1].info.version);
+        .any(|pair| pair[0].info.origin.version != pair[1].info.origin.version);
     versions_differ.then(|| "version".to_owned())
 }

@@ -62,14 +62,14 @@ impl Settings {
     pub(crate) fn by_name(&self) -> BTreeMap<String, String> {
         let mut info = self.info.clone();
         // The invocation only identifies the command that made a result, so it isn't a setting.
-        info.invocation = None;
+        info.origin.invocation = None;
         // The variant only repeats some of the other settings.
-        info.variant = Default::default();
-        let workers = info.worker_settings.take();
+        info.origin.variant = Default::default();
+        let workers = info.environment.worker_settings.take();
         let mut json = serde_json::to_value(info).unwrap_or_default();
         json["client"] = serde_json::json!(self.info.client());
 
-        if let Some(rows) = &self.info.rows {
+        if let Some(rows) = &self.info.content.rows {
             // A summary stands for the rows. Their schema is too long to show, and their sizes
             // follow from the schema and the messages.
             let schema = &rows.table.schema;
@@ -117,12 +117,12 @@ impl Settings {
     pub(crate) fn retain_comparable_and_tags(&mut self) {
         self.clear_incidental();
         let info = &mut self.info;
-        info.broker_usd_per_month = None;
+        info.pricing.broker_usd_per_month = None;
         info.settings.consumer_args.percentiles = Default::default();
-        if let Some(faults) = &mut info.faults {
+        if let Some(faults) = &mut info.environment.faults {
             // Only the fault rules count, not the file or flag that they came from.
             faults.file = Default::default();
-            info.delays = Default::default();
+            info.environment.delays = Default::default();
         }
     }
 
@@ -133,54 +133,54 @@ impl Settings {
         let info = &mut self.info;
         info.settings.commit_interval = CommitInterval::DEFAULT;
         info.settings.has_group_commit = false;
-        info.poll_interval_ms = 0.0;
+        info.requests.poll_interval_ms = 0.0;
         info.settings.warmup_seconds = 0.0;
         info.settings.measured_seconds = 0.0;
 
         // The duration may differ, because the run that confirms an interval is longer.
         info.settings.duration = MAX_UNTIL_DECIDED;
-        info.until_decided = false;
+        info.settings.until_decided = false;
     }
 
     /// Leaves out what never counts as a difference, such as versions and derived values.
     fn clear_incidental(&mut self) {
         let info = &mut self.info;
-        info.begun.clear();
-        info.version = Default::default();
-        info.deltalake_version = Default::default();
-        info.objective.clear();
-        info.asserted.clear();
-        if let Some(kafka) = &mut info.kafka {
+        info.origin.begun.clear();
+        info.origin.version = Default::default();
+        info.origin.deltalake_version = Default::default();
+        info.goals.objective.clear();
+        info.goals.asserted.clear();
+        if let Some(kafka) = &mut info.environment.kafka {
             kafka.librdkafka_version.clear();
             // s3mq derives this property from `linger.ms`, and older builds didn't record it.
             kafka.settings.remove(STICKY_MS);
         }
 
         // How well a codec compresses follows from the messages.
-        info.zstd_share = None;
-        info.sampled_compression_ratio = None;
-        info.kafka_batches = None;
+        info.compression.zstd_share = None;
+        info.compression.sampled_compression_ratio = None;
+        info.compression.kafka_batches = None;
         // The prices themselves are compared, so it doesn't matter where they come from.
-        info.priced_store = None;
-        info.prices_given = false;
+        info.price_basis.priced_store = None;
+        info.price_basis.prices_given = false;
         // Kafka's prices are used only for an estimate, and affect none of a rate's figures.
-        info.kafka_prices = Default::default();
-        info.kafka_prices_given = false;
+        info.price_basis.kafka_prices = Default::default();
+        info.price_basis.kafka_prices_given = false;
 
         // These three settings follow from the store, and older results lack them.
-        info.region = None;
-        info.store_traits.is_on_loopback = false;
-        info.kms_per_million = Default::default();
+        info.price_basis.region = None;
+        info.environment.store_traits.is_on_loopback = false;
+        info.price_basis.kms_per_million = Default::default();
 
         self.server = self.server.as_deref().map(comparable_header);
     }
 
     /// Drops the backend's name from the store's description, since a worker records none.
     fn describe_store_as_a_worker(&mut self) {
-        if self.info.kafka.is_none()
-            && let Some((_backend, address)) = self.info.store.split_once(", ")
+        if self.info.environment.kafka.is_none()
+            && let Some((_backend, address)) = self.info.environment.store.split_once(", ")
         {
-            self.info.store = address.to_owned();
+            self.info.environment.store = address.to_owned();
         }
     }
 
@@ -194,8 +194,11 @@ impl Settings {
     /// Adds the Kafka client defaults that this run's build lacked, but that the builds of other
     /// `runs` had.
     fn add_kafka_defaults_of(&mut self, runs: &[Self]) {
-        if let Some(kafka) = &mut self.info.kafka {
-            for other in runs.iter().filter_map(|run| run.info.kafka.as_ref()) {
+        if let Some(kafka) = &mut self.info.environment.kafka {
+            for other in runs
+                .iter()
+                .filter_map(|run| run.info.environment.kafka.as_ref())
+            {
                 kafka.settings.extend(kafka.lacking_defaults_of(other));
             }
         }
@@ -208,10 +211,10 @@ impl Settings {
 
     fn has_current_model(&self) -> bool {
         if self.server.is_some() {
-            self.info.store_traits.is_modelled && self.outdated_model().is_none()
+            self.info.environment.store_traits.is_modelled && self.outdated_model().is_none()
         } else {
             // A planned run has no header yet, so the model of a separate server isn't known.
-            self.info.store_model.is_some()
+            self.info.environment.store_model.is_some()
         }
     }
 }
@@ -267,18 +270,20 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
         .flat_map(|run| run.missing.settings.iter().copied())
         .collect();
     let any_lacks_rounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
-    let has_older_fleet = runs
+    let has_older_fleet = runs.iter().any(|run| {
+        run.info.environment.workers.is_some() && run.info.environment.worker_settings.is_none()
+    });
+    let has_fleet = runs
         .iter()
-        .any(|run| run.info.workers.is_some() && run.info.worker_settings.is_none());
-    let has_fleet = runs.iter().any(|run| run.info.worker_settings.is_some());
+        .any(|run| run.info.environment.worker_settings.is_some());
 
     let mut values_by_run = Vec::new();
     for run in runs {
         let mut settings = run.clone();
         if has_older_fleet {
             // Only the leaders can be compared, since the older fleet describes nothing else.
-            settings.info.worker_settings = None;
-            settings.info.unsigned_payload = false;
+            settings.info.environment.worker_settings = None;
+            settings.info.requests.unsigned_payload = false;
         } else if has_fleet {
             settings.describe_store_as_a_worker();
         }
@@ -313,11 +318,12 @@ fn has_defaults_of_client(info: &RunInfo) -> bool {
         return false;
     }
     match info.client() {
-        Some(Client::S3mq) => info.notifications && info.hedging,
+        Some(Client::S3mq) => info.requests.notifications && info.requests.hedging,
         Some(Client::Deltalake) => {
             let given_interval_ms = None;
             info.polling()
                 == info
+                    .requests
                     .poll
                     .polling(info.settings.commit_interval, given_interval_ms)
         }
@@ -350,7 +356,7 @@ pub(crate) fn quoted_name(name: &str) -> String {
 pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
     let clients: Vec<_> = runs
         .iter()
-        .filter_map(|run| run.info.kafka.as_ref())
+        .filter_map(|run| run.info.environment.kafka.as_ref())
         .collect();
     let mut defaults = BTreeSet::new();
     for client in &clients {
@@ -365,13 +371,13 @@ pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
 
 /// Whether two transports were given the same work, so that their results can be compared.
 pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
-    let records = |info: &RunInfo| info.payload_file.as_ref().map(|file| file.records);
-    let same_messages = a.message.bytes() == b.message.bytes()
+    let records = |info: &RunInfo| info.content.payload_file.as_ref().map(|file| file.records);
+    let same_messages = a.content.message.bytes() == b.content.message.bytes()
         && records(a) == records(b)
         && a.settings.key_count == b.settings.key_count
-        && a.compression_ratio == b.compression_ratio;
-    let same_schedule =
-        a.settings.arrival == b.settings.arrival && a.average_rate == b.average_rate;
+        && a.content.compression_ratio == b.content.compression_ratio;
+    let same_schedule = a.settings.arrival == b.settings.arrival
+        && a.pricing.average_rate == b.pricing.average_rate;
     let same_roles = a.settings.producers == b.settings.producers
         && a.settings.consumers == b.settings.consumers
         && a.settings.tables == b.settings.tables;
@@ -392,10 +398,9 @@ mod tests {
             let settings: BTreeMap<_, _> = settings.iter().copied().collect();
             let kafka = serde_json::json!({ "librdkafka_version": version, "brokers": 1, "partitions": 6,
                 "replication_factor": 1, "settings": settings, "durability": "", "is_durable": false });
-            Settings::planned(&RunInfo {
-                kafka: serde_json::from_value(kafka).unwrap(),
-                ..info_of("")
-            })
+            let mut info = info_of("");
+            info.environment.kafka = serde_json::from_value(kafka).unwrap();
+            Settings::planned(&info)
         };
         let later = |more| {
             settings_of(
@@ -442,7 +447,7 @@ mod tests {
         };
 
         let mut later = settings_of("--percentiles 50", "s3mq/0.2.0");
-        later.info.version = "0.2.0".to_owned();
+        later.info.origin.version = "0.2.0".to_owned();
         assert!(differs(&later, Settings::retain_comparable).is_empty());
         assert_eq!(
             differs(&later, Settings::retain_sweep_wide),
@@ -475,14 +480,15 @@ mod tests {
     /// A fleet whose leader and workers reach the store at these addresses.
     fn fleet(leader: &str, workers: Option<&str>) -> Settings {
         let mut info = info_of("");
-        info.workers = Some(2);
-        info.store = leader.to_owned();
-        info.machine.cpu = leader.to_owned();
-        info.unsigned_payload = workers.is_none();
-        info.worker_settings = workers.map(|store| crate::model::hosts::WorkerSettings {
-            machines: vec![Machine::this()],
-            stores: [store.to_owned()].into(),
-        });
+        info.environment.workers = Some(2);
+        info.environment.store = leader.to_owned();
+        info.environment.machine.cpu = leader.to_owned();
+        info.requests.unsigned_payload = workers.is_none();
+        info.environment.worker_settings =
+            workers.map(|store| crate::model::hosts::WorkerSettings {
+                machines: vec![Machine::this()],
+                stores: [store.to_owned()].into(),
+            });
         Settings::planned(&info)
     }
 
@@ -490,7 +496,7 @@ mod tests {
     fn a_local_bench_and_a_fleet_can_have_the_same_store() {
         for (address, differs) in [("bucket `a` at x", false), ("bucket `b` at x", true)] {
             let mut local = info_of("");
-            local.store = "minio, bucket `a` at x".to_owned();
+            local.environment.store = "minio, bucket `a` at x".to_owned();
             let runs = [Settings::planned(&local), fleet("pod", Some(address))];
 
             let differing = differing_settings(&runs, Settings::retain_comparable);

@@ -58,7 +58,7 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     let mut bench = Bench::at(10, "--seconds-to-stream 4 --autocommit-duration-ms 500");
     let plain = bench.run().number("/bill/usd_per_month");
     bench.info.settings.retention = "7d".parse().ok();
-    bench.info.objective = vec![format!("cost<{}", plain + 2.0)];
+    bench.info.goals.objective = vec![format!("cost<{}", plain + 2.0)];
     let finished = bench.run();
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());
     // This bench makes no checkpoints, so each round reads the entries of its hour.
@@ -115,8 +115,8 @@ fn check_idling(flags: &str) {
     );
     let sent = s3mq_testkit::run(idle_load(&bench));
     let calculated = Deployment::new(&bench.info).idle_load();
-    let ratio =
-        bench.info.prices.usd_per_second(calculated) / bench.info.prices.usd_per_second(sent);
+    let ratio = bench.info.pricing.prices.usd_per_second(calculated)
+        / bench.info.pricing.prices.usd_per_second(sent);
     assert!(
         (0.9..=1.1).contains(&ratio),
         "sent {sent:?}, calculated {calculated:?}"

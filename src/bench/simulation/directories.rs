@@ -26,8 +26,8 @@ fn config_in(year: u32, directory: &Path, rates: &str) -> Config {
     fs::create_dir_all(directory).unwrap();
     let mut config = config_of("", directory);
     config.rates = rates.split(' ').map(|rate| rate.parse().unwrap()).collect();
-    config.info.begun = format!("{year}-01-01T00:00:00Z");
-    config.info.invocation = Some(next_invocation(directory, &config.info.begun));
+    config.info.origin.begun = format!("{year}-01-01T00:00:00Z");
+    config.info.origin.invocation = Some(next_invocation(directory, &config.info.origin.begun));
     config
 }
 
@@ -215,7 +215,7 @@ fn a_resumed_sweep_is_reported_and_judged_with_all_of_its_rates() {
     let directory = tempfile::tempdir().unwrap();
     bench(directory.path(), "100 200", 1);
     let mut config = config_in(2020, directory.path(), "200 300");
-    config.info.objective = vec!["achieved>150".to_owned()];
+    config.info.goals.objective = vec!["achieved>150".to_owned()];
     let resumed = SweepOptions {
         resumes: true,
         repeat: 1,
@@ -256,11 +256,11 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
     for resumes in [false, true] {
         let mut delta = config_in(2030, out, "100");
         let mut kafka = delta.clone();
-        delta.info.variant.options = vec![VariedOption::new(TRANSPORT, "delta")];
-        kafka.info.variant.options = vec![VariedOption::new(TRANSPORT, "kafka")];
+        delta.info.origin.variant.options = vec![VariedOption::new(TRANSPORT, "delta")];
+        kafka.info.origin.variant.options = vec![VariedOption::new(TRANSPORT, "kafka")];
         let cluster = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
             "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
-        kafka.info.kafka = serde_json::from_value(cluster).unwrap();
+        kafka.info.environment.kafka = serde_json::from_value(cluster).unwrap();
 
         let ran = bench_of(vec![delta, kafka], SweepOptions { resumes, repeat: 1 });
 

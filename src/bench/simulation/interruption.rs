@@ -17,7 +17,7 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
     let mut info = info_of(&format!(
         "--seconds-to-stream 60 --autocommit-duration-ms 200 {flags}"
     ));
-    info.begun = "2030-01-01T00:00:00Z".to_owned();
+    info.origin.begun = "2030-01-01T00:00:00Z".to_owned();
     let config = Config {
         rates: vec!["1000".parse().unwrap()],
         info,

@@ -68,7 +68,7 @@ fn a_consumer_that_stays_behind_after_its_pause_degrades_the_rate_or_has_collaps
 fn a_consumer_that_stays_a_little_slower_after_its_pause_degrades_the_rate() {
     let mut bench = bench("")
         .rule("method = 'GET'\nkey = '*.parquet'\nafter = 3\naction = 'delay'\ndelay_ms = 400");
-    bench.info.objective = vec!["max<300ms".to_owned()];
+    bench.info.goals.objective = vec!["max<300ms".to_owned()];
     let finished = bench.run();
     finished.is("degrading");
     finished.has("/consumer/latency/max_us", 0.0..=300_000.0);

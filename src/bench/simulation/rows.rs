@@ -52,13 +52,13 @@ impl Orders {
 
         let Self { file, records } = self;
         let mut bench = Bench::at(rate, flags);
-        bench.info.payload_file = Some(PayloadFile {
+        bench.info.content.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format: PayloadFormat::Lines,
             records: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        bench.info.rows = Some(table.check(records).unwrap());
+        bench.info.content.rows = Some(table.check(records).unwrap());
         bench.payload_path = Some(file.path().into());
         bench
     }
@@ -108,7 +108,7 @@ fn a_plan_knows_of_statistics() {
 fn footers_do_not_shrink_at_the_average_rate() {
     let orders = Orders::new(100, 0);
     let mut peak = orders.bench(100, "--seconds-to-stream 8");
-    peak.info.average_rate = "5".parse().ok();
+    peak.info.pricing.average_rate = "5".parse().ok();
     let average = orders.bench(5, "--seconds-to-stream 8");
     let [calculated, counted] =
         [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
@@ -119,7 +119,7 @@ fn footers_do_not_shrink_at_the_average_rate() {
 fn kafka_is_estimated_from_the_json() {
     let orders = Orders::new(100, 1_000);
     let mut bench = orders.bench(100, "--seconds-to-stream 2");
-    bench.info.kafka_prices.replicas = 3_u16.try_into().ok();
+    bench.info.price_basis.kafka_prices.replicas = 3_u16.try_into().ok();
     let plan = plan_of(&bench.info, Some(&orders.records), bench.rate);
     let planned = json!(plan.kafka);
     assert_near(

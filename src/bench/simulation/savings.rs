@@ -108,7 +108,7 @@ fn a_longer_interval_saves_what_is_said_and_meets_the_objective() {
             100,
             &options.replace("--commit-interval", "--autocommit-duration-ms"),
         );
-        bench.info.objective = vec!["p99<1.5s".to_owned()];
+        bench.info.goals.objective = vec!["p99<1.5s".to_owned()];
         bench
     };
     let change = check(
@@ -131,12 +131,12 @@ fn a_longer_interval_saves_what_is_said_and_meets_the_objective() {
 #[test]
 fn express_saves_what_is_said() {
     let mut before = bench(100, "--message-size 100");
-    before.info.store_traits.kind = StoreKind::Aws;
-    before.info.priced_store = Some(StoreKind::Aws);
+    before.info.environment.store_traits.kind = StoreKind::Aws;
+    before.info.price_basis.priced_store = Some(StoreKind::Aws);
 
     let change = check(&before, None, "--prices", |options| {
         let mut after = bench(100, "--message-size 100");
-        after.info.prices = Prices::named(options.trim_start_matches("--prices "))
+        after.info.pricing.prices = Prices::named(options.trim_start_matches("--prices "))
             .unwrap()
             .unwrap();
         after
@@ -163,13 +163,13 @@ fn compression_saves_what_is_said() {
 
     let with = |options: &str| {
         let mut bench = Bench::at(200, &format!("--seconds-to-stream 8 {options}"));
-        bench.info.payload_file = Some(PayloadFile {
+        bench.info.content.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format,
             records: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        bench.info.zstd_share = records.zstd_share(None);
+        bench.info.compression.zstd_share = records.zstd_share(None);
         bench.payload_path = Some(file.path().into());
         bench
     };

@@ -106,7 +106,7 @@ fn producer_roles_that_start_together_stop_racing_too() {
             commit_interval: Duration::from_secs(1),
             commits_together: false,
             max_batch_bytes: MAX_BATCH_BYTES,
-            message: bench.info.message.clone(),
+            message: bench.info.content.message.clone(),
             compression_ratio: None,
             records: None,
             rows: None,
@@ -176,7 +176,7 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
         };
         stores.iter().map(load).sum::<Load>()
     });
-    let services = bench.info.prices.usd_per_second(load) * 730.0 * 3_600.0;
+    let services = bench.info.pricing.prices.usd_per_second(load) * 730.0 * 3_600.0;
     let benched = bench.run().number("/cost/requests_usd_per_month");
 
     // The minimum cost is $86.

@@ -62,8 +62,8 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         let mut info = info_of(&format!(
             "--seconds-to-stream 600 --warmup-seconds 1 --autocommit-duration-ms 100 {flags}"
         ));
-        info.until_decided = true;
-        info.objective = vec![objective.to_owned()];
+        info.settings.until_decided = true;
+        info.goals.objective = vec![objective.to_owned()];
         let config = Config {
             rates: vec!["200".parse().unwrap()],
             info,

@@ -66,7 +66,7 @@ impl Bench {
     }
 
     pub(super) fn unhedged(mut self) -> Self {
-        self.info.hedging = false;
+        self.info.requests.hedging = false;
         self
     }
 
@@ -157,7 +157,7 @@ async fn play_role(
     let store = connect_store(config)
         .await
         .unwrap()
-        .with_hedging(actor.role.info.hedging);
+        .with_hedging(actor.role.info.requests.hedging);
     let table = Table::new(&store, &path, Vec::new()).unwrap();
 
     // The connection stays open for a while after a failure, because the bench would end the other

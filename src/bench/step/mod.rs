@@ -264,7 +264,7 @@ impl Step<'_> {
     /// The rule that ends a run with `--duration auto`. Other runs have none.
     fn stopping_rule(&self) -> Option<StoppingRule> {
         let info = &self.config.info;
-        if !info.until_decided {
+        if !info.settings.until_decided {
             return None;
         }
         let objective = RunContext::new(info).objective;

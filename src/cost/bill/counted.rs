@@ -64,14 +64,14 @@ fn times_per_second(interval: Duration) -> f64 {
 pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     if !step.has_store() {
         return Cost {
-            machines_usd_per_month: info.broker_usd_per_month.unwrap_or(0.0),
+            machines_usd_per_month: info.pricing.broker_usd_per_month.unwrap_or(0.0),
             ..Cost::default()
         };
     }
 
-    let prices = &info.prices;
+    let prices = &info.pricing.prices;
     let traffic = Traffic::billed(step, &Deployment::new(info));
-    let mut cost = traffic.cost(prices, info.kms_per_million, info.idle_pause());
+    let mut cost = traffic.cost(prices, info.price_basis.kms_per_million, info.idle_pause());
 
     let consumers = info.settings.consumers;
     let load = info.settings.subscription.requests_per_second(consumers);

@@ -501,7 +501,7 @@ mod tests {
             clear_append_only: false,
         };
 
-        let prices = info_of("").prices;
+        let prices = info_of("").pricing.prices;
         let mut stored_files = 0.0;
         let mut covered_entries = 0.0;
         for versions in [10, 10, 1_100, RetentionOptions::LONG_LOG, 100] {

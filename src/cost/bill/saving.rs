@@ -336,10 +336,8 @@ mod tests {
 
     #[test]
     fn a_plan_allows_the_store_more_time_for_full_files() {
-        let info = RunInfo {
-            objective: vec!["p99<5s".to_owned()],
-            ..info_of("--autocommit-duration-ms 500 --message-size 1000")
-        };
+        let mut info = info_of("--autocommit-duration-ms 500 --message-size 1000");
+        info.goals.objective = vec!["p99<5s".to_owned()];
         let commit_interval_ms = 3_500;
         assert_eq!(
             planned(&info, "2000").map(|saving| saving.change),
@@ -358,17 +356,15 @@ mod tests {
             ("p99<5s p50<1s", Some(800)),
         ] {
             let objective = objective.split_whitespace().map(str::to_owned).collect();
-            let info = RunInfo {
-                objective,
-                ..info_of("--autocommit-duration-ms 500")
-            };
+            let mut info = info_of("--autocommit-duration-ms 500");
+            info.goals.objective = objective;
             let expected =
                 interval_ms.map(|commit_interval_ms| Change::LongerInterval { commit_interval_ms });
             assert_eq!(
                 planned(&info, "100").map(|saving| saving.change),
                 expected,
                 "{:?}",
-                info.objective
+                info.goals.objective
             );
         }
     }
@@ -406,11 +402,9 @@ mod tests {
                 kind,
                 ..Default::default()
             };
-            let info = RunInfo {
-                store_traits,
-                priced_store: Some(StoreKind::Aws),
-                ..info_of("")
-            };
+            let mut info = info_of("");
+            info.environment.store_traits = store_traits;
+            info.price_basis.priced_store = Some(StoreKind::Aws);
             let said = planned(&info, "100")
                 .map(|saving| saving.to_string())
                 .unwrap_or_default();

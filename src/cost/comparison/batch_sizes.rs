@@ -35,15 +35,20 @@ pub(crate) fn add_sampled_compression(
     records: Option<&Records>,
     partitions: usize,
 ) {
-    let Some(samples) = sample(info, records, info.message.data_compression, Headers::None) else {
+    let Some(samples) = sample(
+        info,
+        records,
+        info.content.message.data_compression,
+        Headers::None,
+    ) else {
         return;
     };
     let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
-    info.sampled_compression_ratio = samples.last().map(|full| {
+    info.compression.sampled_compression_ratio = samples.last().map(|full| {
         let ratio = raw_bytes * full.messages as f64 / full.bytes as f64;
         ratio.max(1.0)
     });
-    info.kafka_batches = Some(KafkaBatches {
+    info.compression.kafka_batches = Some(KafkaBatches {
         partitions,
         store_interval: None,
         samples,
@@ -79,8 +84,8 @@ pub(crate) fn batches_of_client(
 /// The batches of the first `sent` records of the payload file at `path`. Returns `None` unless the
 /// run has sampled the whole file's batches, and has sent only a part of that file.
 pub(crate) fn batches_of_sent_part(info: &RunInfo, path: &Path, sent: u64) -> Option<KafkaBatches> {
-    let whole = info.kafka_batches.as_ref()?;
-    let file = info.payload_file.as_ref()?;
+    let whole = info.compression.kafka_batches.as_ref()?;
+    let file = info.content.payload_file.as_ref()?;
     if sent == 0 || sent >= file.records as u64 {
         return None;
     }
@@ -88,10 +93,10 @@ pub(crate) fn batches_of_sent_part(info: &RunInfo, path: &Path, sent: u64) -> Op
     let mut records = Records::read(path, file.format, MAX_MESSAGE_BYTES).ok()?;
     records.truncate(sent as usize);
 
-    if let Some(kafka) = &info.kafka {
+    if let Some(kafka) = &info.environment.kafka {
         return batches_of_client(info, kafka, Some(&records), whole.store_interval?);
     }
-    let codec = info.message.data_compression;
+    let codec = info.content.message.data_compression;
     Some(KafkaBatches {
         samples: sample(info, Some(&records), codec, Headers::None)?,
         ..whole.clone()
@@ -105,7 +110,7 @@ fn sample(
     codec: DataCompression,
     headers: Headers,
 ) -> Option<Vec<BatchSample>> {
-    if codec == DataCompression::None || info.compression_ratio.is_some() {
+    if codec == DataCompression::None || info.content.compression_ratio.is_some() {
         return None;
     }
     let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
@@ -137,7 +142,7 @@ fn sample(
 
 /// Generates this many messages, as a producer without a payload file would.
 fn generated(info: &RunInfo, count: u64) -> Records {
-    let message = &info.message;
+    let message = &info.content.message;
     let mut payload = Payload::new(message.message_size, message.payload, info.settings.seed);
     let mut messages = Vec::new();
     for number in 0..count as i64 {

@@ -37,7 +37,7 @@ pub(crate) struct Batching {
 impl Batching {
     /// Returns `None` unless the run has sampled Kafka's batches.
     pub(super) fn new(info: &RunInfo) -> Option<Self> {
-        let batches = info.kafka_batches.as_ref()?;
+        let batches = info.compression.kafka_batches.as_ref()?;
         Some(Self {
             samples: batches.samples.clone(),
             samples_with_header: batches.samples_with_header.clone(),
@@ -125,7 +125,13 @@ fn bytes_per_message(samples: &[BatchSample], messages: f64) -> Option<f64> {
 
 /// The `linger.ms` of a run on Kafka.
 fn linger_ms(info: &RunInfo) -> Option<f64> {
-    info.kafka.as_ref()?.settings.get("linger.ms")?.parse().ok()
+    info.environment
+        .kafka
+        .as_ref()?
+        .settings
+        .get("linger.ms")?
+        .parse()
+        .ok()
 }
 
 /// The expected number of partitions that have one of a producer's keys. Messages without keys

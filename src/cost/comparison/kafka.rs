@@ -36,7 +36,7 @@ pub(crate) enum KafkaCost {
 
 impl KafkaSide {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        let prices = info.kafka_prices.clone();
+        let prices = info.price_basis.kafka_prices.clone();
         let retention_seconds = match prices.retention_days {
             Some(days) => Some(days * DAY_SECONDS),
             None => info.settings.retention.map(Seconds::as_f64),
@@ -47,7 +47,7 @@ impl KafkaSide {
             retention_days: prices.retention_days,
             ..KafkaPrices::default()
         };
-        let name = if info.kafka_prices_given || prices != from_flags {
+        let name = if info.price_basis.kafka_prices_given || prices != from_flags {
             ClusterName::Yours
         } else {
             ClusterName::Default
@@ -57,7 +57,7 @@ impl KafkaSide {
             batching: Batching::new(info),
             retention_seconds,
             cluster: ClusterSetup { name, prices },
-            given_usd: info.broker_usd_per_month,
+            given_usd: info.pricing.broker_usd_per_month,
         }
     }
 

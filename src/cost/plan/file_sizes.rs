@@ -106,9 +106,9 @@ impl<'a> FileSizes<'a> {
     fn generated_bytes(&self, rate: Rate, messages: u64) -> Result<u64, PlanError> {
         let info = self.info;
         let mut payload = Payload::with_ratio(
-            info.message.message_size,
-            info.message.payload,
-            info.compression_ratio,
+            info.content.message.message_size,
+            info.content.message.payload,
+            info.content.compression_ratio,
             info.settings.seed,
         );
         let mut file = SampleFile::new(info, rate, messages as usize);
@@ -128,7 +128,7 @@ impl<'a> FileSizes<'a> {
         let sampling = Sampling {
             messages,
             producers: self.info.settings.producers,
-            overhead_bytes: footer_bytes(self.info.rows.as_ref()),
+            overhead_bytes: footer_bytes(self.info.content.rows.as_ref()),
             max_batches: MAX_SAMPLED_FILES,
         };
         sampling.mean_batch_bytes(records, |messages| {
@@ -153,7 +153,7 @@ struct SampleFile<'a> {
 
 impl<'a> SampleFile<'a> {
     fn new(info: &'a RunInfo, rate: Rate, capacity: usize) -> Self {
-        let batch = match &info.rows {
+        let batch = match &info.content.rows {
             Some(rows) => rows.table.batch(),
             None => Batch::with_capacity(capacity, 0),
         };
@@ -196,7 +196,7 @@ impl<'a> SampleFile<'a> {
         let due_us = self.hand_over();
 
         // A row is pushed together with its key and its due time.
-        if let Some(rows) = &self.info.rows {
+        if let Some(rows) = &self.info.content.rows {
             let key = self.keys.map(|keys| keys.key_at(number));
             let pushed = rows.table.push(&mut self.batch, record, due_us, key);
             return pushed.map_err(|error| PlanError::Encoding(error.to_string()));
@@ -211,7 +211,7 @@ impl<'a> SampleFile<'a> {
     }
 
     fn bytes(self) -> Result<u64, PlanError> {
-        let format = self.info.message.data_format();
+        let format = self.info.content.message.data_format();
         self.batch.file_bytes(format).map_err(PlanError::Encoding)
     }
 }

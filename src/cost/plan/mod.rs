@@ -141,7 +141,7 @@ const LISTS_PER_ROLE: f64 = 5.0;
 /// About how long a bench takes for one sustained rate.
 pub(crate) fn run_seconds(info: &RunInfo) -> f64 {
     let mut seconds = info.settings.duration.as_f64() + OVERHEAD_SECONDS;
-    if info.workers.is_some() {
+    if info.environment.workers.is_some() {
         seconds += COORDINATION_SECONDS;
     }
     seconds
@@ -184,7 +184,7 @@ impl Plan {
 
         Ok(Self {
             info: info.clone(),
-            variant: info.variant.without(TRANSPORT),
+            variant: info.origin.variant.without(TRANSPORT),
             rates: rate_plans,
             break_even: BreakEven::find(info, records),
         })
@@ -195,7 +195,7 @@ impl Plan {
         let run = &self.info.settings;
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
         let puts = 2 * run.preload_versions * u64::from(run.tables);
-        puts as f64 * self.info.prices.put_list_per_million / 1e6
+        puts as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 
     /// The costs of this workload at other average rates.
@@ -290,7 +290,7 @@ impl<'a> Planner<'a> {
             puts: requests.least.puts as u64,
             gets: requests.pair(|total| total.gets as u64),
             lists: requests.pair(|total| total.lists as u64),
-            usd: requests.pair(|&total| info.prices.usd_per_second(total)),
+            usd: requests.pair(|&total| info.pricing.prices.usd_per_second(total)),
             per_second: peak.pair(|traffic| deployment.load(traffic)),
             crowded_table: deployment.crowded_table(rate),
             usd_per_month: billed.pair(|traffic| self.usd_per_month(traffic)),
@@ -302,14 +302,14 @@ impl<'a> Planner<'a> {
                 files + entries,
                 kept_seconds.unwrap_or(MONTH_SECONDS),
                 deployment.tables.into(),
-                &info.prices,
+                &info.pricing.prices,
             ),
             billed_rate,
             kafka: self.kafka.cost_on(&self.kafka.cluster, billed_rate),
             kafka_tuned: costs.kafka_cost().on(ClusterName::Tuned).cloned(),
             costs,
             autocommit_duration_ms: info.settings.commit_interval,
-            variant: info.variant.to_text(),
+            variant: info.origin.variant.to_text(),
         })
     }
 
@@ -381,10 +381,10 @@ impl<'a> Planner<'a> {
 
     /// The value of [`RatePlan::usd_per_month`] for this traffic.
     fn usd_per_month(&self, traffic: &Traffic) -> f64 {
-        let prices = &self.info.prices;
+        let prices = &self.info.pricing.prices;
         let mut cost = traffic.cost(
             prices,
-            self.info.kms_per_million,
+            self.info.price_basis.kms_per_million,
             self.deployment.idle_pause,
         );
         if let Some(retention) = self.deployment.retention {

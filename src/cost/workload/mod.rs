@@ -108,8 +108,8 @@ impl Deployment {
             partition_keys,
             shares: producer_shares(partition_keys, run.producers),
             messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
-            rows: info.rows.clone(),
-            records: info.payload_file.as_ref().map(|file| file.records),
+            rows: info.content.rows.clone(),
+            records: info.content.payload_file.as_ref().map(|file| file.records),
             producers: run.producers,
             tables: run.tables,
             has_group_commit: run.has_group_commit,
@@ -121,17 +121,17 @@ impl Deployment {
             checkpoint_interval: run.checkpoint_interval,
             makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
             retention: run.retention,
-            average_rate: info.average_rate,
-            prices: info.prices.clone(),
-            priced_store: info.priced_store,
-            kms_per_million: info.kms_per_million,
+            average_rate: info.pricing.average_rate,
+            prices: info.pricing.prices.clone(),
+            priced_store: info.price_basis.priced_store,
+            kms_per_million: info.price_basis.kms_per_million,
             is_on_priced_store: is_on_priced_store(info),
             is_billed: is_billed(info),
-            is_on_test_server: info.store_traits.kind == StoreKind::Embedded,
+            is_on_test_server: info.environment.store_traits.kind == StoreKind::Embedded,
             zstd_share: if topic.is_compressed() {
                 None
             } else {
-                info.zstd_share
+                info.compression.zstd_share
             },
             topic,
         }
@@ -273,20 +273,28 @@ fn producer_shares(partition_keys: Option<Keys>, producers: u16) -> Vec<f64> {
 }
 
 fn is_on_priced_store(info: &RunInfo) -> bool {
-    let measured = match info.store_model.as_ref().map(|model| model.name.as_str()) {
+    let measured = match info
+        .environment
+        .store_model
+        .as_ref()
+        .map(|model| model.name.as_str())
+    {
         Some("s3-standard") => StoreKind::Aws,
         Some("s3-express") => StoreKind::Express,
-        _ => info.store_traits.kind,
+        _ => info.environment.store_traits.kind,
     };
-    info.priced_store.is_none_or(|priced| priced == measured)
+    info.price_basis
+        .priced_store
+        .is_none_or(|priced| priced == measured)
 }
 
 fn is_billed(info: &RunInfo) -> bool {
-    let Some(priced) = info.priced_store else {
+    let Some(priced) = info.price_basis.priced_store else {
         return true;
     };
-    let is_in_other_region = priced.is_aws() && info.region.as_deref() != Some(PRICED_REGION);
-    priced == info.store_traits.kind && !is_in_other_region
+    let is_in_other_region =
+        priced.is_aws() && info.price_basis.region.as_deref() != Some(PRICED_REGION);
+    priced == info.environment.store_traits.kind && !is_in_other_region
 }
 
 #[cfg(test)]

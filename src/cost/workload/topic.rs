@@ -37,19 +37,21 @@ enum Compression {
 
 impl Compression {
     fn new(info: &RunInfo) -> Self {
-        if let Some(kafka) = &info.kafka {
+        if let Some(kafka) = &info.environment.kafka {
             return match codec(kafka) {
                 Some(_) => Self::Unknown,
                 None => Self::Off,
             };
         }
-        if info.message.data_compression == DataCompression::None {
+        if info.content.message.data_compression == DataCompression::None {
             return Self::Off;
         }
-        if let Some(ratio) = info.compression_ratio {
-            return Self::Ratio(Payload::compressed_share(info.message.bytes(), ratio).recip());
+        if let Some(ratio) = info.content.compression_ratio {
+            return Self::Ratio(
+                Payload::compressed_share(info.content.message.bytes(), ratio).recip(),
+            );
         }
-        match info.sampled_compression_ratio {
+        match info.compression.sampled_compression_ratio {
             Some(ratio) => Self::Sampled(ratio),
             None => Self::Unknown,
         }
@@ -62,9 +64,10 @@ impl Topic {
             message_bytes: info.mean_message_bytes(),
             key_bytes: info.mean_key_bytes(),
             data_bytes: info.expected_data_bytes(),
-            has_rows: info.rows.is_some(),
+            has_rows: info.content.rows.is_some(),
             compression: Compression::new(info),
-            is_realistic: info.payload_file.is_some() || info.compression_ratio.is_some(),
+            is_realistic: info.content.payload_file.is_some()
+                || info.content.compression_ratio.is_some(),
             compression_warning: compression_warning(info),
             groups: info.settings.consumer_groups(),
         }
@@ -172,10 +175,10 @@ fn codec(kafka: &KafkaInfo) -> Option<&String> {
 
 /// Returns a warning if the run compresses messages that compress better than real ones.
 fn compression_warning(info: &RunInfo) -> Option<String> {
-    let records = info.payload_file.as_ref().map(PayloadFile::stats);
-    let Some(kafka) = &info.kafka else {
-        return info.message.data_file_warning(records);
+    let records = info.content.payload_file.as_ref().map(PayloadFile::stats);
+    let Some(kafka) = &info.environment.kafka else {
+        return info.content.message.data_file_warning(records);
     };
     let setting = format!("Kafka's compression.type={}", codec(kafka)?);
-    info.message.compression_warning(&setting, records)
+    info.content.message.compression_warning(&setting, records)
 }

@@ -185,7 +185,6 @@ fn capped_poisson_mean(mean: f64, cap: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::fixtures::nothing_measured;
-    use crate::model::info::RunInfo;
     use crate::model::result::StepReport;
     use crate::model::tests::{info_of, rows_of};
     use crate::model::workload::KeyColumn;
@@ -228,10 +227,8 @@ mod tests {
             ("10000", "--autocommit-duration-ms 100", None),
             ("2097152", "", Some("524,288")),
         ] {
-            let info = RunInfo {
-                rows: Some(rows_of("id", KeyColumn::Omitted)),
-                ..info_of(flags)
-            };
+            let mut info = info_of(flags);
+            info.content.rows = Some(rows_of("id", KeyColumn::Omitted));
             let rows = Deployment {
                 records: Some(5_000),
                 ..Deployment::new(&info)

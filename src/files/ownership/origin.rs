@@ -20,8 +20,8 @@ pub(crate) struct Origin {
 impl Origin {
     pub(crate) fn of(info: &RunInfo) -> Self {
         Self {
-            begun: info.begun.clone(),
-            invocation: info.invocation.clone(),
+            begun: info.origin.begun.clone(),
+            invocation: info.origin.invocation.clone(),
         }
     }
 

@@ -115,7 +115,7 @@ impl Leader {
         let timeout = args.join_timeout_seconds.as_duration();
         let leader = Self::gather_workers(
             Run::new(store, &place.prefix),
-            &info.version,
+            &info.origin.version,
             workers.into(),
             timeout,
             payload,

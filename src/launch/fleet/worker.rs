@@ -258,7 +258,12 @@ impl Session<'_> {
             }
         }
         let paths = Paths {
-            payload: role.info.payload_file.as_ref().map(|_| self.payload()),
+            payload: role
+                .info
+                .content
+                .payload_file
+                .as_ref()
+                .map(|_| self.payload()),
             results,
         };
         let anchor = match role.kind {

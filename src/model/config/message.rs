@@ -241,7 +241,11 @@ mod tests {
             ("--data-compression lz4", false),
         ] {
             assert_eq!(
-                info_of(flags).message.repetition_warning(None).is_some(),
+                info_of(flags)
+                    .content
+                    .message
+                    .repetition_warning(None)
+                    .is_some(),
                 is_warned,
                 "{flags}"
             );

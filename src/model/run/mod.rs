@@ -20,6 +20,10 @@ pub(crate) struct RunSettings {
     /// How long messages are sent at each rate.
     #[serde(rename = "seconds_to_stream")]
     pub(crate) duration: Seconds,
+    /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and
+    /// `measured_seconds` were only limits. The producers' `sending_seconds` is its length.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) until_decided: bool,
     /// The number of producers on all tables together. They share the rate.
     pub(crate) producers: u16,
     /// The number of consumers on each table. With subscriptions, each subscription has this many.

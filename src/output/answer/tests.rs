@@ -169,15 +169,15 @@ struct Trouble {
 
 const TROUBLES: [Trouble; 9] = [
     Trouble {
-        cause: |rate| rate.info.store_traits.kind = StoreKind::Embedded,
+        cause: |rate| rate.info.environment.store_traits.kind = StoreKind::Embedded,
         words: "this is a ",
     },
     Trouble {
-        cause: |rate| rate.info.store_traits.is_modelled = true,
+        cause: |rate| rate.info.environment.store_traits.is_modelled = true,
         words: "simulation",
     },
     Trouble {
-        cause: |rate| rate.info.store_traits.has_faults = true,
+        cause: |rate| rate.info.environment.store_traits.has_faults = true,
         words: "faults were injected",
     },
     Trouble {
@@ -224,7 +224,8 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
         ] {
             let sweep = |sweep, name, interval_ms| {
                 changed(sweep, name, |rate| {
-                    rate.info.objective = objective.split_whitespace().map(str::to_owned).collect();
+                    rate.info.goals.objective =
+                        objective.split_whitespace().map(str::to_owned).collect();
                     rate.info.settings.commit_interval = CommitInterval::Ms(interval_ms);
                     for Trouble { cause, .. } in troubles {
                         cause(rate);
@@ -350,7 +351,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
         ("p99<1s", true, true),
     ] {
         let sweep = changed(&reference.sweeps[0], "", |rate| {
-            rate.info.objective = vec![limit.to_owned()];
+            rate.info.goals.objective = vec![limit.to_owned()];
             if is_overloaded {
                 overload(rate);
             }
@@ -377,7 +378,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
 fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
     for is_overloaded in [false, true] {
         let mut sweep = changed(&reference().sweeps[0], "", |rate| {
-            rate.info.objective = vec!["p99<50ms".to_owned()];
+            rate.info.goals.objective = vec!["p99<50ms".to_owned()];
             rate.result.round_trips_us = Some(5_000);
             let mut stages = rate.result.consumer.stages.iter_mut();
             stages
@@ -414,7 +415,7 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
     for (files, limit) in [(14, "p99<1s"), (14, "cost<1"), (15, "p99<1s")] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             rate.result.producer.files = files;
-            rate.info.objective = vec![limit.to_owned()];
+            rate.info.goals.objective = vec![limit.to_owned()];
         });
         let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
 
@@ -436,7 +437,7 @@ fn a_shorter_interval_is_not_advised_where_a_longer_one_can_be() {
         ("p99<2s cost<1", false),
     ] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
-            rate.info.objective = objective.split_whitespace().map(str::to_owned).collect();
+            rate.info.goals.objective = objective.split_whitespace().map(str::to_owned).collect();
         });
         let answer = ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
             .answer()
@@ -462,7 +463,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
         let limited = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
             rate.result.polling_usd_per_month = None;
-            rate.info.objective = vec![format!(
+            rate.info.goals.objective = vec![format!(
                 "cost<{:.0}",
                 factor * MonthlyCost::of_run(&rate.result).low_usd
             )];
@@ -471,9 +472,9 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
 
         let compared = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
-            rate.info.objective = Vec::new();
+            rate.info.goals.objective = Vec::new();
             rate.result.polling_usd_per_month = None;
-            rate.info.broker_usd_per_month =
+            rate.info.pricing.broker_usd_per_month =
                 Some(factor * MonthlyCost::of_run(&rate.result).low_usd);
         });
         let text = within_limits(&compared);
@@ -506,7 +507,7 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
     ] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
             rate.result.tentative = tentative;
-            rate.info.objective = Vec::new();
+            rate.info.goals.objective = Vec::new();
         }));
 
         assert!(text.starts_with(mark), "{text}");
@@ -517,7 +518,7 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
 #[test]
 fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
     let answer = first_rate(KAFKA_SWEEP, |rate| {
-        rate.info.broker_usd_per_month = None;
+        rate.info.pricing.broker_usd_per_month = None;
         for trouble in [overload, shorten_run, throttle_consumer_cpu, throttle_kafka] {
             trouble(rate);
         }
@@ -579,9 +580,9 @@ fn markdown_has_what_the_short_answer_leaves_out() {
 /// The short answer for 10,000 messages/s on MinIO after a `change`, if nobody asked about dollars.
 fn for_owner(change: fn(&mut RunResult)) -> String {
     within_limits(&first_rate(STORE_SWEEP, |rate| {
-        rate.info.broker_usd_per_month = None;
-        rate.info.kafka_prices = Default::default();
-        rate.info.objective = vec!["p99<2s".to_owned()];
+        rate.info.pricing.broker_usd_per_month = None;
+        rate.info.price_basis.kafka_prices = Default::default();
+        rate.info.goals.objective = vec!["p99<2s".to_owned()];
         change(rate);
     }))
 }
@@ -663,7 +664,7 @@ fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
     let deployment = Deployment::new(&rate.info);
     let kept = Stored::predicted(&rate.result, &deployment).unwrap();
     let bill = deployment.measured_bill(&rate.result).unwrap();
-    let usd = kept.bytes / GIGABYTE * rate.info.prices.storage_gb_month;
+    let usd = kept.bytes / GIGABYTE * rate.info.pricing.prices.storage_gb_month;
     assert!((bill.parts.storage - usd).abs() < 1e-6, "{bill:?}");
 }
 
@@ -689,11 +690,11 @@ fn an_interrupted_run_can_be_the_cheapest_once_it_has_outlasted_a_trial() {
     let trial = &reference().sweeps[STORE_SWEEP];
     for (length, winner) in [(0.5, "finished"), (3.0, "interrupted")] {
         let dearer = changed(trial, "finished", |rate| {
-            rate.info.objective.clear();
+            rate.info.goals.objective.clear();
             rate.result.polling_usd_per_month = Some(1_000.0);
         });
         let cheaper = changed(trial, "interrupted", |rate| {
-            rate.info.objective.clear();
+            rate.info.goals.objective.clear();
             rate.result.producer.interrupted = true;
             rate.result.producer.sending_seconds *= length;
         });
@@ -732,7 +733,7 @@ fn a_rate_that_falls_behind_on_busy_processors_is_not_blamed_on_the_store() {
 #[test]
 fn a_limit_that_is_missed_on_busy_processors_gets_a_caveat_and_no_culprit() {
     let answer = first_rate(STORE_SWEEP, |rate| {
-        rate.info.objective = vec!["p50<1ms".to_owned()];
+        rate.info.goals.objective = vec!["p50<1ms".to_owned()];
         overload(rate);
     });
 
@@ -745,7 +746,7 @@ fn a_limit_that_is_missed_on_busy_processors_gets_a_caveat_and_no_culprit() {
 fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
     let answer = first_rate(STORE_SWEEP, |rate| {
         let p50_ms = rate.result.consumer.latency.as_ref().unwrap().p50_us / 1_000;
-        rate.info.objective = vec![format!("p50<{}ms", 2 * p50_ms)];
+        rate.info.goals.objective = vec![format!("p50<{}ms", 2 * p50_ms)];
         rate.result.fleet = Some(uncertain_fleet(3 * p50_ms));
     });
 
@@ -758,7 +759,7 @@ fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
 /// Makes hashing take this share of the producer's processor time, on a busy machine.
 fn hash_uploads(rate: &mut RunResult, share: f64) {
     let resources = rate.result.producers[0].account.summary.resources;
-    rate.info.unsigned_payload = false;
+    rate.info.requests.unsigned_payload = false;
     rate.result.hashing_seconds = Some(share * resources.cpu_seconds);
     rate.result.machine_load = Some(MachineLoad {
         busy_share: 0.9,

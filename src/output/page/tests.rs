@@ -99,7 +99,7 @@ fn a_picture_says_what_makes_its_figures_doubtful() {
         Some(crate::analysis::results::experiment::Unfinished::Interrupted);
     let rates = &mut results.sweeps[0].rates;
     rates[0].result.tentative = true;
-    rates[0].info.build_profile = "debug".to_owned();
+    rates[0].info.environment.build_profile = "debug".to_owned();
     rates[2].result.verdict.harness_bound = true;
     let phrases = [
         "Partial",

@@ -335,7 +335,7 @@ mod tests {
             commit_interval: Duration::from_millis(interval_ms),
             commits_together: false,
             max_batch_bytes: MAX_BATCH_BYTES,
-            message: info_of("").message,
+            message: info_of("").content.message,
             compression_ratio: None,
             records: None,
             rows: None,

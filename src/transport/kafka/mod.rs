@@ -120,8 +120,8 @@ impl Cluster {
         }
 
         if let Some(setting) = &topics.compression {
-            let records = info.payload_file.as_ref().map(PayloadFile::stats);
-            if let Some(warning) = info.message.compression_warning(setting, records) {
+            let records = info.content.payload_file.as_ref().map(PayloadFile::stats);
+            if let Some(warning) = info.content.message.compression_warning(setting, records) {
                 eprint_warning(&warning);
             }
         }

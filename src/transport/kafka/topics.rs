@@ -296,7 +296,7 @@ impl Transport for Topics {
             consumers.push(ReceiverSettings::default());
         }
         let stream = TrialStream::OneMessage {
-            bytes: info.message.bytes(),
+            bytes: info.content.message.bytes(),
         };
         let trial = self.write_and_read(&consumers, stream).await;
 

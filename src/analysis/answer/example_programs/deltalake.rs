@@ -24,7 +24,7 @@ pub(super) fn program(info: &RunInfo) -> String {
         versions => versions,
     };
     let poll_us = info.polling().interval().as_micros();
-    let compression = match info.message.data_compression {
+    let compression = match info.content.message.data_compression {
         DataCompression::Lz4 => "LZ4_RAW",
         DataCompression::Zstd => "ZSTD(Default::default())",
         DataCompression::None => "UNCOMPRESSED",

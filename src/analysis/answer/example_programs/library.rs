@@ -71,10 +71,10 @@ pub(super) fn program(info: &RunInfo, message: &Message, subscriptions: &[Subscr
 /// Adds the statement that opens the queue.
 fn add_queue(body: &mut Code, info: &RunInfo) {
     let mut options = Vec::new();
-    if !info.hedging {
+    if !info.requests.hedging {
         options.push(disabled("hedging"));
     }
-    if !info.notifications {
+    if !info.requests.notifications {
         options.push(disabled("notifications"));
     }
     let queue = call(Code::new("s3mq.Queue", "Queue::builder"), &[TABLE], options);
@@ -242,7 +242,7 @@ fn disabled(name: &str) -> Code {
 
 /// The option that tells a consumer when to poll.
 fn poll_option(info: &RunInfo) -> Code {
-    let interval = Duration::from_micros((info.poll_interval_ms * 1e3).round() as u64);
+    let interval = Duration::from_micros((info.requests.poll_interval_ms * 1e3).round() as u64);
     if info.polls_at_fixed_times() {
         option("poll_interval", duration(interval))
     } else {
@@ -275,7 +275,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         }
     }
 
-    let compression = info.message.data_compression;
+    let compression = info.content.message.data_compression;
     if compression != DataCompression::None {
         let value = Code {
             python: format!("{:?}", value_name(&compression)),
@@ -283,7 +283,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         };
         options.push(option("compression", value));
     }
-    let encoding = info.message.data_encoding;
+    let encoding = info.content.message.data_encoding;
     if encoding != DataEncoding::Plain {
         let value = Code {
             python: format!("{:?}", value_name(&encoding)),

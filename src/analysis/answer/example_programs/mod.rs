@@ -81,7 +81,7 @@ enum Message {
 impl Message {
     fn new(info: &RunInfo) -> Self {
         let has_key = info.settings.key_count.is_some();
-        let Some(RowsInfo { table, .. }) = &info.rows else {
+        let Some(RowsInfo { table, .. }) = &info.content.rows else {
             return Self::Bytes { has_key };
         };
         if !has_key {
@@ -140,8 +140,8 @@ impl QueuePrograms {
         let program = library::program(info, &message, &subscriptions);
         let needs_library = subscriptions.iter().any(Subscription::needs_library)
             || info.polls_at_fixed_times()
-            || !info.notifications
-            || info.message.data_encoding != DataEncoding::Plain
+            || !info.requests.notifications
+            || info.content.message.data_encoding != DataEncoding::Plain
             || info.settings.given_checkpoint_interval().is_some();
 
         Self {
@@ -262,10 +262,9 @@ mod tests {
     #[test]
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
         let keyed = |column| {
-            QueuePrograms::new(&RunInfo {
-                rows: Some(rows_of(column, KeyColumn::Added)),
-                ..info_of("--keys 5")
-            })
+            let mut info = info_of("--keys 5");
+            info.content.rows = Some(rows_of(column, KeyColumn::Added));
+            QueuePrograms::new(&info)
         };
 
         let rows = keyed("id");

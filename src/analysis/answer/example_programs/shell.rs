@@ -13,7 +13,7 @@ pub(super) fn commands(
     subscriptions: &[Subscription],
 ) -> String {
     let mut table_flags = format!("--lake-path {TABLE}");
-    if !info.hedging {
+    if !info.requests.hedging {
         table_flags += " --no-hedging";
     }
 
@@ -65,7 +65,7 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
     if info.settings.has_group_commit {
         command += " --group-commit";
     }
-    let compression = info.message.data_compression;
+    let compression = info.content.message.data_compression;
     if compression != DataCompression::None {
         command += &format!(" --data-compression {}", value_name(&compression));
     }

@@ -17,14 +17,14 @@ fn answer(info: &RunInfo, step: &StepReport) -> Answer {
 /// The run of a topic that was profiled.
 fn profiled(flags: &str) -> RunInfo {
     let mut info = info_of(flags);
-    info.kafka_prices.replicas = 3_u16.try_into().ok();
+    info.price_basis.kafka_prices.replicas = 3_u16.try_into().ok();
     info
 }
 
 #[test]
 fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
     let mut unasked = info_of("--retention 7d");
-    unasked.kafka_prices.retention_days = Some(7.0);
+    unasked.price_basis.kafka_prices.retention_days = Some(7.0);
     let unasked = answer(&unasked, &costing(9_000.0));
     assert!(!unasked.to_string().contains("Kafka"), "{unasked}");
     assert_eq!(
@@ -53,10 +53,8 @@ fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
 
 #[test]
 fn a_given_price_is_compared_with_the_bill() {
-    let info = RunInfo {
-        broker_usd_per_month: Some(600.0),
-        ..profiled("--retention 1d")
-    };
+    let mut info = profiled("--retention 1d");
+    info.pricing.broker_usd_per_month = Some(600.0);
     for (usd, words) in [
         (1_022.0, "MinIO costs $422 a month more than the broker."),
         (100.0, "MinIO costs $500 a month less than the broker."),
@@ -100,7 +98,7 @@ fn the_cheapest_run_on_kafka_replaces_the_estimate_from_the_stores_run() {
     on_kafka.producer.file_bytes = on_kafka.producer.data_bytes / 4;
     for codec in ["none", "zstd"] {
         let mut info = info_of("--compression-ratio 4");
-        info.kafka = client_with(codec);
+        info.environment.kafka = client_with(codec);
         context.add_kafka_run(&on_kafka, &RunContext::new(&info));
     }
 
@@ -120,12 +118,12 @@ fn a_run_on_kafka_is_priced_with_the_batches_of_each_cluster_at_the_average() {
     step.transport = TransportKind::Kafka;
     step.producer.file_bytes = step.producer.data_bytes / 4;
     let mut info = info_of("--message-size 1024");
-    info.kafka = client_with("zstd");
+    info.environment.kafka = client_with("zstd");
     let samples = [(1, 1_000), (10, 1_900), (900, 92_160)];
     // The bench's header adds a quarter to each batch.
     let with_header = samples.map(|(messages, bytes)| (messages, bytes * 5 / 4));
     let sample = |(messages, bytes)| BatchSample { messages, bytes };
-    info.kafka_batches = Some(KafkaBatches {
+    info.compression.kafka_batches = Some(KafkaBatches {
         partitions: 6,
         store_interval: Some(CommitInterval::Ms(1_000)),
         samples: samples.map(sample).into(),
@@ -155,11 +153,9 @@ fn client_with(codec: &str) -> Option<KafkaInfo> {
 #[test]
 fn a_test_server_is_never_cheaper_than_kafka() {
     for broker_usd_per_month in [None, Some(600.0)] {
-        let mut info = RunInfo {
-            broker_usd_per_month,
-            ..profiled("--retention 1d")
-        };
-        info.store_traits.kind = StoreKind::Embedded;
+        let mut info = profiled("--retention 1d");
+        info.pricing.broker_usd_per_month = broker_usd_per_month;
+        info.environment.store_traits.kind = StoreKind::Embedded;
 
         let said = answer(&info, &costing(100.0)).to_string();
 
@@ -189,18 +185,18 @@ fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
     step.producer.file_bytes = step.producer.data_bytes / 2;
     assert_eq!(usd(&info, &step), Some(191.0), "only Parquet has shrunk");
 
-    info.message.data_compression = s3mq_queue::DataCompression::Zstd;
-    info.sampled_compression_ratio = Some(2.0);
+    info.content.message.data_compression = s3mq_queue::DataCompression::Zstd;
+    info.compression.sampled_compression_ratio = Some(2.0);
     assert_eq!(usd(&info, &step), Some(96.0));
 
-    info.average_rate = "512".parse().ok();
+    info.pricing.average_rate = "512".parse().ok();
     assert_eq!(usd(&info, &step), Some(48.0));
 
     // Older results don't have what Kafka's client made of the bytes.
     step.transport = TransportKind::Kafka;
     step.producer.file_bytes = 0;
     for (codec, estimate) in [("none", Some(96.0)), ("zstd", None)] {
-        info.kafka = client_with(codec);
+        info.environment.kafka = client_with(codec);
         assert_eq!(usd(&info, &step), estimate, "{codec}");
     }
 }
@@ -212,10 +208,8 @@ fn requests_at_the_average_are_rough_without_a_commit_interval() {
         ("auto", "1024", false),
         ("100", "512", false),
     ] {
-        let info = RunInfo {
-            average_rate: average.parse().ok(),
-            ..info_of(&format!("--autocommit-duration-ms {interval}"))
-        };
+        let mut info = info_of(&format!("--autocommit-duration-ms {interval}"));
+        info.pricing.average_rate = average.parse().ok();
         assert_eq!(
             answer(&info, &costing(1.0))
                 .to_string()
@@ -251,10 +245,8 @@ fn notified() -> StepReport {
 
 #[test]
 fn the_cost_of_notified_consumers_says_that_it_lacks_polls() {
-    let info = RunInfo {
-        priced_store: Some(StoreKind::R2),
-        ..profiled("--retention 1d")
-    };
+    let mut info = profiled("--retention 1d");
+    info.price_basis.priced_store = Some(StoreKind::R2);
     let polled = answer(&info, &costing(79.0)).to_string();
     let notified = answer(&info, &notified()).to_string();
     for words in [
@@ -274,10 +266,8 @@ fn the_cheaper_side_is_named_only_if_polling_would_not_change_it() {
         (90.0, "too close to tell"),
         (110.0, "at least $10 a month less than the broker"),
     ] {
-        let info = RunInfo {
-            broker_usd_per_month: Some(broker_usd),
-            ..info_of("")
-        };
+        let mut info = info_of("");
+        info.pricing.broker_usd_per_month = Some(broker_usd);
         let said = answer(&info, &notified()).to_string();
         assert!(said.contains(words), "{said}");
     }
@@ -286,11 +276,9 @@ fn the_cheaper_side_is_named_only_if_polling_would_not_change_it() {
 #[test]
 fn a_limit_that_only_the_polls_may_exceed_is_undecided_and_does_not_pass() {
     for (limit, mark) in [("cost<70", '✗'), ("cost<90", '?'), ("cost<110", '✓')] {
-        let info = RunInfo {
-            objective: vec![limit.to_owned()],
-            priced_store: Some(StoreKind::R2),
-            ..info_of("")
-        };
+        let mut info = info_of("");
+        info.goals.objective = vec![limit.to_owned()];
+        info.price_basis.priced_store = Some(StoreKind::R2);
         let answer = answer(&info, &notified());
         assert_eq!(answer.mark(), mark, "{answer}");
         assert_eq!(
@@ -303,10 +291,8 @@ fn a_limit_that_only_the_polls_may_exceed_is_undecided_and_does_not_pass() {
 
 #[test]
 fn a_bucket_key_is_advised_only_for_the_encryption_that_can_have_one() {
-    let info = RunInfo {
-        kms_per_million: Some(3.0),
-        ..info_of("")
-    };
+    let mut info = info_of("");
+    info.price_basis.kms_per_million = Some(3.0);
 
     let said = answer(&info, &costing(1.0)).to_string();
 

@@ -93,7 +93,7 @@ impl PlanAnswer<'_> {
     /// What the user's own machines must provide, since their price doesn't grow with the topic.
     fn resources(&self) -> Option<String> {
         let PlannedRate { plan, rate, .. } = self.featured();
-        if plan.info.prices.machines_hour == 0.0 {
+        if plan.info.pricing.prices.machines_hour == 0.0 {
             return None;
         }
         let stored = rate.stored + rate.checkpoints;
@@ -178,7 +178,7 @@ impl PlanAnswer<'_> {
         let costs = &featured.rate.costs;
         let mut prices = format!(
             "the store has the prices of {}",
-            featured.plan.info.prices.name
+            featured.plan.info.pricing.prices.name
         );
         if costs.store.deployment.price_origin() == PriceOrigin::Aws {
             prices += ", and is reached through a gateway VPC endpoint";

@@ -49,7 +49,7 @@ impl<'a> PlannedRate<'a> {
 
     /// The name of the prices, without their region.
     pub(crate) fn store_name(self) -> &'a str {
-        let name = &self.plan.info.prices.name;
+        let name = &self.plan.info.pricing.prices.name;
         name.split([',', '(']).next().unwrap_or(name).trim_end()
     }
 

@@ -29,7 +29,7 @@ pub(super) fn variants_beside(runs: &[&RunInfo], others: &[&RunInfo]) -> Vec<Var
     let mut varied = Vec::new();
     for set in [runs, others] {
         if span_variants(set.iter().copied()) {
-            varied.extend(set.iter().map(|info| &info.variant));
+            varied.extend(set.iter().map(|info| &info.origin.variant));
         }
     }
     let names = varied_names(varied);
@@ -53,11 +53,11 @@ pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
 /// own bench didn't vary them.
 fn value_in(info: &RunInfo, name: &str) -> Option<VariedOption> {
     match name {
-        COMMIT_INTERVAL if info.kafka.is_none() => {
+        COMMIT_INTERVAL if info.environment.kafka.is_none() => {
             Some(VariedOption::interval(info.settings.commit_interval))
         }
         CLIENT => info.client().map(VariedOption::client),
         TRANSPORT => Some(VariedOption::transport(info.transport())),
-        _ => info.variant.get(name).cloned(),
+        _ => info.origin.variant.get(name).cloned(),
     }
 }

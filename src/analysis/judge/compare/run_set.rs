@@ -243,7 +243,7 @@ impl RunSet {
         self.runs
             .iter()
             .flatten()
-            .map(|result| result.info.begun.as_str())
+            .map(|result| result.info.origin.begun.as_str())
             .filter(|time| !time.is_empty())
     }
 
@@ -300,8 +300,9 @@ fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let mut common = variants_beside(&infos_before, &infos_after);
     common.retain(|variant| !settings_of(variant, after).is_empty());
     if common.is_empty() {
-        let [before, after] = [infos_before, infos_after]
-            .map(|infos| distinct(infos.iter().map(|info| info.variant.to_text())).join(", "));
+        let [before, after] = [infos_before, infos_after].map(|infos| {
+            distinct(infos.iter().map(|info| info.origin.variant.to_text())).join(", ")
+        });
         return vec![format!(
             "they have no variant in common: [{before}] against [{after}]"
         )];

@@ -92,8 +92,8 @@ pub(super) fn record(directory: &Path) -> Result<Option<Record>, ReadError> {
     // If the bench was resumed with another objective, its last result has the later objective.
     let results = members.iter().flat_map(|place| &place.results);
     if let Some(last) = results.max_by_key(|rate| rate.result.first_due_us) {
-        record.objective.clone_from(&last.info.objective);
-        record.asserted.clone_from(&last.info.asserted);
+        record.objective.clone_from(&last.info.goals.objective);
+        record.asserted.clone_from(&last.info.goals.asserted);
     }
     if let Some(invocation) = &latest.creator
         && record.command == CommandKind::Bench
@@ -252,7 +252,7 @@ impl Place {
         if key.is_some()
             && let Ok(rate) = RunResult::read(file)
         {
-            self.sweep.variant = rate.info.variant.clone();
+            self.sweep.variant = rate.info.origin.variant.clone();
             self.results.push(rate);
         }
     }

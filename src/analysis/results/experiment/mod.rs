@@ -84,7 +84,8 @@ impl Experiment {
     pub(crate) fn note_on_build(&self) -> Option<String> {
         // An empty profile is accepted, because the oldest results don't name their build.
         let mut rates = self.sweeps.iter().flat_map(|sweep| &sweep.rates);
-        if rates.all(|rate| matches!(rate.info.build_profile.as_str(), "release" | "")) {
+        if rates.all(|rate| matches!(rate.info.environment.build_profile.as_str(), "release" | ""))
+        {
             return None;
         }
         Some(format!(

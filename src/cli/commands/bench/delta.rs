@@ -45,12 +45,12 @@ impl ConnectedStore {
         hosts: &[&StoreAccess],
     ) -> Result<(), Failure> {
         let info = &mut variant.config.info;
-        info.store.clone_from(&self.description);
+        info.environment.store.clone_from(&self.description);
 
         let server_header = self.store.server();
-        info.store_traits = self.traits.with_header(server_header.as_deref());
-        info.store_traits.is_on_loopback = hosts.iter().all(|host| host.is_on_loopback);
-        info.unsigned_payload = hosts.iter().all(|host| host.unsigned_payload);
+        info.environment.store_traits = self.traits.with_header(server_header.as_deref());
+        info.environment.store_traits.is_on_loopback = hosts.iter().all(|host| host.is_on_loopback);
+        info.requests.unsigned_payload = hosts.iter().all(|host| host.unsigned_payload);
 
         let known = KnownStore {
             config: Some(self.store.config()),
@@ -101,7 +101,7 @@ impl SetupArgs {
                 &fault_counts(server.fault_counts()),
             );
         }
-        let store = connected?.with_hedging(info.hedging);
+        let store = connected?.with_hedging(info.requests.hedging);
 
         let tables = Tables::new(store.clone(), prefix.clone(), server);
         let connected = ConnectedStore {
@@ -195,7 +195,7 @@ fn configured_traits(
         },
         None => traits_of(store),
     };
-    traits.is_modelled = info.store_model.is_some();
-    traits.has_faults = info.faults.is_some();
+    traits.is_modelled = info.environment.store_model.is_some();
+    traits.has_faults = info.environment.faults.is_some();
     traits
 }

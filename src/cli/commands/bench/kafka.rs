@@ -32,22 +32,23 @@ impl VariantSetup {
         let store_interval = info.settings.commit_interval;
         info.settings = run;
 
-        info.store = cluster.describe();
-        info.store_model = None;
-        info.faults = None;
-        info.delays = Default::default();
+        info.environment.store = cluster.describe();
+        info.environment.store_model = None;
+        info.environment.faults = None;
+        info.environment.delays = Default::default();
         // Kafka gets rows as JSON.
-        info.rows = None;
+        info.content.rows = None;
 
         let (kafka, transport) = cluster.open(info, config.output.cleanup()).await?;
-        info.kafka_batches = batches_of_client(info, &kafka, records.as_ref(), store_interval);
-        info.kafka = Some(kafka);
+        info.compression.kafka_batches =
+            batches_of_client(info, &kafka, records.as_ref(), store_interval);
+        info.environment.kafka = Some(kafka);
         Ok(transport)
     }
 
     /// The cluster with this variant's options; `None` if no option of Kafka is varied.
     fn own_cluster(&self, shared: &Cluster) -> Result<Option<Cluster>, Failure> {
-        let options = &self.config.info.variant.options;
+        let options = &self.config.info.origin.variant.options;
         if !options
             .iter()
             .any(|option| declared(&option.name).is_only_for_kafka())
@@ -66,8 +67,8 @@ impl VariantSetup {
 
 /// Refuses an objective or a subscription that can't be measured on Kafka.
 fn refuse_unsupported(info: &RunInfo) -> Result<(), Failure> {
-    let has_cost_limit = info.objective.iter().any(|text| limits_cost(text));
-    if has_cost_limit && info.broker_usd_per_month.is_none() {
+    let has_cost_limit = info.goals.objective.iter().any(|text| limits_cost(text));
+    if has_cost_limit && info.pricing.broker_usd_per_month.is_none() {
         return Err(Failure::usage(
             "the objective limits the cost, and Kafka's estimate lacks its machines; give \
              --broker-cost-per-month",

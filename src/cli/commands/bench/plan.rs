@@ -137,7 +137,7 @@ fn warn_of_kafkas_codec(setup: &Setup) {
         .any(|(name, value)| {
             matches!(name, "compression.type" | "compression.codec") && value != "none"
         });
-    if has_codec && setup.config().info.message.data_compression == DataCompression::None {
+    if has_codec && setup.config().info.content.message.data_compression == DataCompression::None {
         eprint_warning(
             "a plan ignores Kafka's compression.type; give --data-compression, which counts for both sides",
         );
@@ -160,11 +160,12 @@ fn write_chart(file: &Path, answer: &PlanAnswer, setup: &Setup) -> Result<(), Fa
     let mut chart = PlanChart::new(answer);
     for planned in chart.variants() {
         let mut variants = setup.on_delta();
-        let records =
-            match variants.find(|own| own.config.info.variant == planned.plan.info.variant) {
-                Some(own) => own.records()?,
-                None => None,
-            };
+        let records = match variants
+            .find(|own| own.config.info.origin.variant == planned.plan.info.origin.variant)
+        {
+            Some(own) => own.records()?,
+            None => None,
+        };
         let costs = planned.plan.costs_at(records.as_ref(), &chart.rates);
         chart.add(planned, &costs.map_err(Failure::usage_from)?);
     }
@@ -182,7 +183,7 @@ fn print_times_and_bytes(plans: &[Plan]) {
                 "seconds": rate.seconds,
                 "file_bytes": rate.file_bytes,
                 "client": plan.info.settings.client,
-                "variant": plan.info.variant.to_text(),
+                "variant": plan.info.origin.variant.to_text(),
             }));
         }
     }
@@ -201,7 +202,7 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
     if has_details {
         print_verbatim(&details.about_the_bench());
     }
-    if plans.iter().any(|plan| plan.info.until_decided) {
+    if plans.iter().any(|plan| plan.info.settings.until_decided) {
         print_wrapped(
             "The bench may take less: with --duration auto, a rate ends once it is decided.",
         );
@@ -222,7 +223,7 @@ fn bench_shows_dollars(setup: &Setup) -> bool {
     let mut info = setup.config().info.clone();
     // A plan that names no store assumes Amazon's, but the bench would use the embedded store.
     if setup.args().is_embedded() {
-        info.store_traits.kind = StoreKind::Embedded;
+        info.environment.store_traits.kind = StoreKind::Embedded;
     }
     setup.args().transport.has_kafka() || RunContext::new(&info).shows_dollars()
 }

@@ -102,13 +102,13 @@ pub(super) fn record_prices(
     price_file: &PriceFile,
     store: &KnownStore<'_>,
 ) -> Result<(), Failure> {
-    let kind = info.store_traits.kind;
-    info.region = match store.config {
+    let kind = info.environment.store_traits.kind;
+    info.price_basis.region = match store.config {
         Some(config) if kind.is_aws() => Some(config.region.clone()),
         _ => None,
     };
 
-    let model_name = match &info.store_model {
+    let model_name = match &info.environment.store_model {
         Some(model) => Some(model.name.as_str()),
         None => store.server_header.and_then(model_in_header),
     };
@@ -126,9 +126,9 @@ pub(super) fn record_prices(
     } = price_file
         .for_store(billed_as)
         .map_err(Failure::runtime_from)?;
-    info.prices = prices;
-    info.priced_store = priced_store;
-    info.kms_per_million = if store.calls_kms {
+    info.pricing.prices = prices;
+    info.price_basis.priced_store = priced_store;
+    info.price_basis.kms_per_million = if store.calls_kms {
         price_file.kms_per_million(priced_store.unwrap_or(kind))
     } else {
         None

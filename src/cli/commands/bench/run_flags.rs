@@ -100,6 +100,7 @@ impl RunFlags {
         let client = self.client.client;
         RunSettings {
             duration: self.length.seconds(),
+            until_decided: self.length.is_auto(),
             producers: self.processes.producers,
             consumers: self.processes.consumers,
             tables: self.processes.tables,

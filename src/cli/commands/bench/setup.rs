@@ -76,8 +76,8 @@ impl Setup {
     pub(crate) fn set_goals(&mut self, rates: &[Rate], objective: &ObjectiveArgs) {
         for VariantSetup { config, .. } in &mut self.variants {
             config.rates = rates.to_vec();
-            config.info.objective = objective.all().iter().map(Assertion::to_text).collect();
-            config.info.asserted = objective
+            config.info.goals.objective = objective.all().iter().map(Assertion::to_text).collect();
+            config.info.goals.asserted = objective
                 .asserted()
                 .iter()
                 .map(Assertion::to_text)
@@ -92,8 +92,9 @@ impl Setup {
         check: impl Fn(&VariantSetup) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         for variant in self.variants.iter().rev() {
-            check(variant)
-                .map_err(|failure| with_variant_name(&variant.config.info.variant, failure))?;
+            check(variant).map_err(|failure| {
+                with_variant_name(&variant.config.info.origin.variant, failure)
+            })?;
         }
         Ok(())
     }
@@ -118,7 +119,7 @@ impl Setup {
 impl VariantSetup {
     /// The user's own messages, if there are any.
     pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
-        match (&self.config.info.payload_file, &self.payload_source) {
+        match (&self.config.info.content.payload_file, &self.payload_source) {
             (Some(payload), Some(source)) => {
                 self.args.read_records(&payload.file, source).map(Some)
             }
@@ -133,7 +134,7 @@ impl VariantSetup {
         let bucket = fleet_run.and_then(|run| run.bucket.as_deref());
         let store = self.args.storage.resolve(bucket).ok();
         let info = &mut self.config.info;
-        info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
+        info.environment.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
 
         let uploads = UploadSettings::from_env().map_err(Failure::usage)?;
         let known = KnownStore {
@@ -146,9 +147,9 @@ impl VariantSetup {
         // If no store is named, the plan assumes the store whose prices it uses.
         if store.is_none()
             && self.args.storage.backend() != BackendArg::Minio
-            && info.store_model.is_none()
+            && info.environment.store_model.is_none()
         {
-            info.store_traits.kind = info.priced_store.unwrap_or_default();
+            info.environment.store_traits.kind = info.price_basis.priced_store.unwrap_or_default();
         }
         Ok(())
     }

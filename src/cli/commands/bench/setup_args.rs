@@ -29,7 +29,10 @@ use crate::model::config::{
 };
 use crate::model::cost::StorePrices;
 use crate::model::fleet::FleetArgs;
-use crate::model::info::RunInfo;
+use crate::model::info::{
+    CompressionEstimates, Environment, MessageContent, PriceBasis, Pricing, RequestSettings,
+    RunInfo, RunOrigin,
+};
 use crate::model::result::{Deadlines, PayloadFile, TransportKind};
 use crate::model::store::StoreKind;
 use crate::model::units::Seconds;
@@ -194,54 +197,66 @@ impl SetupArgs {
             .map_err(Failure::runtime_from)?;
 
         let mut info = RunInfo {
-            version: VERSION.to_owned(),
-            deltalake_version: deltalake_version().to_owned(),
-            build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
-            begun: now(),
-            invocation: None,
-            variant,
+            origin: RunOrigin {
+                version: VERSION.to_owned(),
+                deltalake_version: deltalake_version().to_owned(),
+                begun: now(),
+                invocation: None,
+                variant,
+            },
             tags: self.tags.iter().cloned().collect(),
-            store: String::new(),
-            store_traits: Default::default(),
-            region: None,
-            kafka: None,
-            workers: self.fleet.workers,
-            until_decided: self.run.length.is_auto(),
-            store_model: injected.model.as_ref().map(described),
-            faults: injected
-                .faults
-                .as_ref()
-                .map(|faults| self.faults.described(faults)),
-            delays: self.faults.delays.values(),
+            environment: Environment {
+                build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
+                store: String::new(),
+                store_traits: Default::default(),
+                kafka: None,
+                workers: self.fleet.workers,
+                store_model: injected.model.as_ref().map(described),
+                faults: injected
+                    .faults
+                    .as_ref()
+                    .map(|faults| self.faults.described(faults)),
+                delays: self.faults.delays.values(),
+                machine: Machine::this(),
+                worker_settings: None,
+            },
             deadlines: Deadlines {
                 requests: self.storage.deadlines,
                 drain_timeout_seconds: self.drain_timeout_seconds,
             },
             settings: run,
-            message: self.message.clone(),
-            compression_ratio,
-            payload_file,
-            rows,
-            zstd_share: zstd_share.or(generated_share),
-            sampled_compression_ratio: None,
-            kafka_batches: None,
-            poll: polling.policy(),
-            poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
-            notifications: polling.uses_notifications(),
-            hedging,
-            unsigned_payload: false,
-            average_rate: self.prices.average_rate,
-            prices,
-            prices_given: price_file.has_store_prices(),
-            priced_store,
-            kms_per_million: None,
-            kafka_prices: price_file.kafka.clone(),
-            kafka_prices_given: price_file.has_kafka,
-            objective: Vec::new(),
-            asserted: Vec::new(),
-            broker_usd_per_month: self.prices.broker_cost_per_month,
-            machine: Machine::this(),
-            worker_settings: None,
+            content: MessageContent {
+                message: self.message.clone(),
+                compression_ratio,
+                payload_file,
+                rows,
+            },
+            compression: CompressionEstimates {
+                zstd_share: zstd_share.or(generated_share),
+                sampled_compression_ratio: None,
+                kafka_batches: None,
+            },
+            requests: RequestSettings {
+                poll: polling.policy(),
+                poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
+                notifications: polling.uses_notifications(),
+                hedging,
+                unsigned_payload: false,
+            },
+            pricing: Pricing {
+                average_rate: self.prices.average_rate,
+                prices,
+                broker_usd_per_month: self.prices.broker_cost_per_month,
+            },
+            price_basis: PriceBasis {
+                region: None,
+                prices_given: price_file.has_store_prices(),
+                priced_store,
+                kms_per_million: None,
+                kafka_prices: price_file.kafka.clone(),
+                kafka_prices_given: price_file.has_kafka,
+            },
+            goals: Default::default(),
         };
         let partitions = self.transport.kafka.partitions(info.settings.members());
         add_sampled_compression(&mut info, records.as_ref(), partitions.into());

@@ -107,7 +107,7 @@ impl Setup {
 
     /// Marks all variants as parts of one new invocation.
     fn assign_invocation(&mut self) {
-        let begun = self.config().info.begun.clone();
+        let begun = self.config().info.origin.begun.clone();
         let mut invocation = next_invocation(&self.config().output.output_dir, &begun);
         let intervals = CommitInterval::sorted(
             self.on_delta()
@@ -117,8 +117,8 @@ impl Setup {
             invocation.commit_intervals = intervals;
         }
         for VariantSetup { config, .. } in &mut self.variants {
-            config.info.begun.clone_from(&begun);
-            config.info.invocation = Some(invocation.clone());
+            config.info.origin.begun.clone_from(&begun);
+            config.info.origin.invocation = Some(invocation.clone());
         }
     }
 
@@ -201,7 +201,8 @@ impl Setup {
             }
         }
         for variant in &mut self.variants {
-            variant.config.info.worker_settings = launcher.worker_settings(variant.transport);
+            variant.config.info.environment.worker_settings =
+                launcher.worker_settings(variant.transport);
         }
         Ok(Connections {
             transports,
@@ -215,16 +216,16 @@ impl VariantSetup {
     /// skips this check.
     fn check_limits(&self) -> Result<(), Failure> {
         let info = &self.config.info;
-        if let Some(rows) = &info.rows {
+        if let Some(rows) = &info.content.rows {
             self.args.schema.check_size_for_child(&rows.table)?;
         }
-        if self.args.output.keep_data && info.variant.get("tables").is_some() {
+        if self.args.output.keep_data && info.origin.variant.get("tables").is_some() {
             return Err(Failure::usage(
                 "the tables of one variant would be in the way of the next; leave --keep-data out",
             ));
         }
         if self.args.fleet.run.is_some() {
-            if info.variant.get("payload-file").is_some() {
+            if info.origin.variant.get("payload-file").is_some() {
                 return Err(Failure::usage(
                     "workers get only one --payload-file; run a bench for each file",
                 ));

@@ -362,7 +362,7 @@ impl World {
             .tempdir()
             .unwrap();
         let mut config = config_of(flags, directory.path());
-        config.info.store = "http://private:9000".to_owned();
+        config.info.environment.store = "http://private:9000".to_owned();
         self.spawn(site, |run, stop| async move {
             let gathered =
                 Leader::gather_workers(run, BUILD, workers, JOIN_TIMEOUT, None, &stop).await;
