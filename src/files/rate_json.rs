@@ -12,9 +12,7 @@ pub(crate) fn rate_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
         run: info.clone(),
         result: step.clone(),
     };
-    let mut json = json!(file);
-    json["run"]["client"] = json!(info.client());
-    rate_json_of(json)
+    rate_json_of(json!(file))
 }
 
 /// Serializes `file` as the content of `{rate}.json`. Some fields are also copied to their

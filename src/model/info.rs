@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::client::Client;
 use super::hosts::WorkerSettings;
@@ -249,6 +250,13 @@ impl RunInfo {
             TransportKind::Delta => Some(self.settings.client),
             TransportKind::Kafka => None,
         }
+    }
+
+    /// The description as a result stores it, in which Kafka's client is null.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut json = json!(self);
+        json["client"] = json!(self.client());
+        json
     }
 
     pub(crate) fn polls_at_fixed_times(&self) -> bool {

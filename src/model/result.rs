@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use strum::IntoStaticStr;
 
 use super::cause::Cause;
@@ -507,6 +507,11 @@ pub struct BesidePause {
 pub(crate) struct ResultFile {
     /// The version of this format.
     pub(crate) format_version: u64,
+    #[serde(serialize_with = "serialize_info")]
     pub(crate) run: RunInfo,
     pub(crate) result: StepReport,
+}
+
+fn serialize_info<S: Serializer>(info: &RunInfo, serializer: S) -> Result<S::Ok, S::Error> {
+    info.to_json().serialize(serializer)
 }

@@ -66,8 +66,7 @@ impl Settings {
         // The variant only repeats some of the other settings.
         info.origin.variant = Default::default();
         let workers = info.environment.worker_settings.take();
-        let mut json = serde_json::to_value(info).unwrap_or_default();
-        json["client"] = serde_json::json!(self.info.client());
+        let mut json = info.to_json();
 
         if let Some(rows) = &self.info.content.rows {
             // A summary stands for the rows. Their schema is too long to show, and their sizes
