@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use crate::analysis::judge::context::interval_name;
 use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::settings::{Settings, differing_settings, display_name};
+use crate::analysis::results::scope::Scope;
+use crate::analysis::results::settings::{differing_settings, display_name};
 use crate::model::units::grouped;
 
 /// The most characters of a name that the answer's table shows in full.
@@ -70,7 +71,7 @@ fn chosen_differences(sweeps: &[Sweep]) -> BTreeSet<String> {
         .iter()
         .map(|sweep| sweep.rates[0].settings())
         .collect();
-    let mut names = differing_settings(&settings, Settings::retain_comparable_and_tags);
+    let mut names = differing_settings(&settings, Scope::FiguresAndTags);
 
     names.remove("measured_seconds");
     if names.contains("autocommit_duration_ms") || names.contains("seconds_to_stream") {

@@ -15,7 +15,8 @@ use crate::analysis::judge::sweep::{Sweep, span_variants};
 use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each};
 use crate::analysis::results::experiment::{Experiment, Figures, Finder};
 use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
+use crate::analysis::results::scope::Scope;
+use crate::analysis::results::settings::{differing_settings, is_same_workload};
 use crate::model::assertion::Assertion;
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
@@ -118,16 +119,16 @@ fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
         .collect();
     rates.len() == 1
         && intervals.len() == sweeps.len()
-        && have_same_settings(sweeps, Settings::retain_untuned)
+        && have_same_settings(sweeps, Scope::Untuned)
 }
 
-/// Whether the sweeps agree in all settings that `retain` keeps.
-fn have_same_settings(sweeps: &[Sweep], retain: fn(&mut Settings)) -> bool {
+/// Whether the sweeps agree in all settings of `scope`.
+fn have_same_settings(sweeps: &[Sweep], scope: Scope) -> bool {
     let settings: Vec<_> = sweeps
         .iter()
         .map(|sweep| sweep.rates[0].settings())
         .collect();
-    differing_settings(&settings, retain).is_empty()
+    differing_settings(&settings, scope).is_empty()
 }
 
 /// Whether the sweeps are repetitions of one bench, which may have several variants. They must be
@@ -137,7 +138,7 @@ fn is_set_of_runs(sweeps: &[Sweep]) -> bool {
     let groups: Vec<_> = sweeps
         .chunk_by(|a, b| !has_variants || a.context.variant == b.context.variant)
         .collect();
-    let are_alike = |runs: &&[Sweep]| have_same_settings(runs, Settings::retain_comparable);
+    let are_alike = |runs: &&[Sweep]| have_same_settings(runs, Scope::Figures);
     sweeps.len() > groups.len() && groups.iter().all(are_alike)
 }
 

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::analysis::results::read_error::ReadError;
+use crate::analysis::results::scope::Scope;
 use crate::analysis::results::settings::{
     MissingFields, Settings, differing_settings, quoted_name, refit_note,
 };
@@ -102,7 +103,7 @@ impl RunResult {
     /// two can't belong to one sweep.
     pub(crate) fn differs_from(&self, info: &RunInfo) -> Option<String> {
         let both = [self.settings(), Settings::planned(info)];
-        let setting = differing_settings(&both, Settings::retain_sweep_wide).pop_first()?;
+        let setting = differing_settings(&both, Scope::Sweep).pop_first()?;
         Some(quoted_name(&setting))
     }
 
@@ -156,7 +157,7 @@ pub(crate) fn mixed_setting(results: &[RunResult]) -> Option<String> {
         .filter(|result| result.info.origin.begun.is_empty())
         .map(RunResult::settings)
         .collect();
-    if let Some(setting) = differing_settings(&undated, Settings::retain_sweep_wide).pop_first() {
+    if let Some(setting) = differing_settings(&undated, Scope::Sweep).pop_first() {
         return Some(setting);
     }
 

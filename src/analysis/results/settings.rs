@@ -1,20 +1,14 @@
-//! Finds the settings in which runs differ.
-//!
-//! Every field of [`RunInfo`] counts by default, including new fields. The `retain_*` methods
-//! exclude a field by giving it the same value in all runs.
+//! Finds the settings in which runs differ, among those of a [`Scope`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
+use crate::analysis::results::scope::Scope;
 use crate::model::client::Client;
-use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED, defaults};
 use crate::model::info::{RunInfo, option_of_setting};
-use crate::model::kafka::STICKY_MS;
-use crate::model::result::Deadlines;
 use crate::model::store::{comparable_header, refitted_model};
-use crate::model::units::Seconds;
 use crate::model::variant::distinct;
 use crate::system::machine::Machine;
 
@@ -91,89 +85,6 @@ impl Settings {
         settings
     }
 
-    /// Leaves out the settings that may differ between the rates of a sweep, even of a resumed
-    /// sweep.
-    pub(crate) fn retain_sweep_wide(&mut self) {
-        self.clear_incidental();
-        // The timeouts may differ, because an error may advise the user to raise them and resume.
-        self.info.deadlines = Deadlines {
-            requests: defaults(),
-            drain_timeout_seconds: Seconds::MAX,
-        };
-        // The measured time is derived from other settings. A difference is reported for those
-        // settings instead, because they are more familiar to the user.
-        self.info.settings.measured_seconds = 0.0;
-        self.server = None;
-    }
-
-    /// Leaves out what has no effect on the figures.
-    pub(crate) fn retain_comparable(&mut self) {
-        self.retain_comparable_and_tags();
-        self.info.tags.clear();
-    }
-
-    /// Like [`Self::retain_comparable`], but keeps the user's tags.
-    pub(crate) fn retain_comparable_and_tags(&mut self) {
-        self.clear_incidental();
-        let info = &mut self.info;
-        info.pricing.broker_usd_per_month = None;
-        info.settings.consumer_args.percentiles = Default::default();
-        if let Some(faults) = &mut info.environment.faults {
-            // Only the fault rules count, not the file or flag that they came from.
-            faults.file = Default::default();
-            info.environment.delays = Default::default();
-        }
-    }
-
-    /// Like [`Self::retain_comparable`], but also leaves out what `tune` varies: how producers
-    /// commit, and the settings that follow from that.
-    pub(crate) fn retain_untuned(&mut self) {
-        self.retain_comparable();
-        let info = &mut self.info;
-        info.settings.commit_interval = CommitInterval::DEFAULT;
-        info.settings.has_group_commit = false;
-        info.requests.poll_interval_ms = 0.0;
-        info.settings.warmup_seconds = 0.0;
-        info.settings.measured_seconds = 0.0;
-
-        // The duration may differ, because the run that confirms an interval is longer.
-        info.settings.duration = MAX_UNTIL_DECIDED;
-        info.settings.until_decided = false;
-    }
-
-    /// Leaves out what never counts as a difference, such as versions and derived values.
-    fn clear_incidental(&mut self) {
-        let info = &mut self.info;
-        info.origin.begun.clear();
-        info.origin.version = Default::default();
-        info.origin.deltalake_version = Default::default();
-        info.goals.objective.clear();
-        info.goals.asserted.clear();
-        if let Some(kafka) = &mut info.environment.kafka {
-            kafka.librdkafka_version.clear();
-            // s3mq derives this property from `linger.ms`, and older builds didn't record it.
-            kafka.settings.remove(STICKY_MS);
-        }
-
-        // How well a codec compresses follows from the messages.
-        info.compression.zstd_share = None;
-        info.compression.sampled_compression_ratio = None;
-        info.compression.kafka_batches = None;
-        // The prices themselves are compared, so it doesn't matter where they come from.
-        info.price_basis.priced_store = None;
-        info.price_basis.prices_given = false;
-        // Kafka's prices are used only for an estimate, and affect none of a rate's figures.
-        info.price_basis.kafka_prices = Default::default();
-        info.price_basis.kafka_prices_given = false;
-
-        // These three settings follow from the store, and older results lack them.
-        info.price_basis.region = None;
-        info.environment.store_traits.is_on_loopback = false;
-        info.price_basis.kms_per_million = Default::default();
-
-        self.server = self.server.as_deref().map(comparable_header);
-    }
-
     /// Drops the backend's name from the store's description, since a worker records none.
     fn describe_store_as_a_worker(&mut self) {
         if self.info.environment.kafka.is_none()
@@ -181,6 +92,14 @@ impl Settings {
         {
             self.info.environment.store = address.to_owned();
         }
+    }
+
+    /// The part of [`Self::by_name`] that counts within `scope`.
+    fn within(mut self, scope: Scope) -> BTreeMap<String, String> {
+        self.server = self.server.as_deref().map(comparable_header);
+        let mut settings = self.by_name();
+        scope.narrow(&mut settings, &self.info);
+        settings
     }
 
     /// Rounds the warm-up up to whole commit intervals.
@@ -261,9 +180,9 @@ fn flatten_json(path: String, value: Value, leaves: &mut BTreeMap<String, String
     }
 }
 
-/// The names of the settings that differ between the runs, among those that `retain` keeps. A
-/// setting that some run doesn't record is ignored, since that only shows that the builds differ.
-pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -> BTreeSet<String> {
+/// The names of the settings that differ between the runs, among those of `scope`. A setting that
+/// some run doesn't record is ignored, since that only shows that the builds differ.
+pub(crate) fn differing_settings(runs: &[Settings], scope: Scope) -> BTreeSet<String> {
     let unrecorded: Vec<_> = runs
         .iter()
         .flat_map(|run| run.missing.settings.iter().copied())
@@ -292,8 +211,7 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
         settings.add_kafka_defaults_of(runs);
         // `by_name` leaves out the missing settings.
         settings.missing.settings.clone_from(&unrecorded);
-        retain(&mut settings);
-        values_by_run.push(settings.by_name());
+        values_by_run.push(settings.within(scope));
     }
 
     let mut differing = BTreeSet::new();
@@ -389,6 +307,7 @@ pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::kafka::STICKY_MS;
     use crate::model::tests::info_of;
 
     #[test]
@@ -407,9 +326,7 @@ mod tests {
                 &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat(),
             )
         };
-        let differs = |runs: &[Settings]| {
-            Vec::from_iter(differing_settings(runs, Settings::retain_comparable))
-        };
+        let differs = |runs: &[Settings]| Vec::from_iter(differing_settings(runs, Scope::Figures));
 
         let both = [settings_of("2.16", &[]), later(("batch.size", "16384"))];
         assert_eq!(differs(&both), [""; 0]);
@@ -441,30 +358,27 @@ mod tests {
             ..Settings::planned(&info_of(flags))
         };
         let base = settings_of("", "s3mq/0.1.0");
-        let differs = |other: &Settings, reduce| {
-            Vec::from_iter(differing_settings(&[base.clone(), other.clone()], reduce))
+        let differs = |other: &Settings, scope| {
+            Vec::from_iter(differing_settings(&[base.clone(), other.clone()], scope))
         };
 
         let mut later = settings_of("--percentiles 50", "s3mq/0.2.0");
         later.info.origin.version = "0.2.0".to_owned();
-        assert!(differs(&later, Settings::retain_comparable).is_empty());
+        assert!(differs(&later, Scope::Figures).is_empty());
+        assert_eq!(differs(&later, Scope::Sweep), ["percentiles"]);
         assert_eq!(
-            differs(&later, Settings::retain_sweep_wide),
-            ["percentiles"]
-        );
-        assert_eq!(
-            differs(&settings_of("", "MinIO"), Settings::retain_comparable),
+            differs(&settings_of("", "MinIO"), Scope::Figures),
             ["store_server"]
         );
 
         let mut faster = settings_of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
         assert_eq!(
-            differs(&faster, Settings::retain_comparable),
+            differs(&faster, Scope::Figures),
             ["autocommit_duration_ms", "keys", "poll_interval_ms"]
         );
-        assert_eq!(differs(&faster, Settings::retain_untuned), ["keys"]);
+        assert_eq!(differs(&faster, Scope::Untuned), ["keys"]);
         faster.missing.settings.push("keys");
-        assert!(differs(&faster, Settings::retain_untuned).is_empty());
+        assert!(differs(&faster, Scope::Untuned).is_empty());
     }
 
     #[test]
@@ -498,7 +412,7 @@ mod tests {
             local.environment.store = "minio, bucket `a` at x".to_owned();
             let runs = [Settings::planned(&local), fleet("pod", Some(address))];
 
-            let differing = differing_settings(&runs, Settings::retain_comparable);
+            let differing = differing_settings(&runs, Scope::Figures);
 
             assert_eq!(differing.contains("store"), differs, "{address}");
         }
@@ -513,7 +427,7 @@ mod tests {
         ] {
             let runs = [fleet("pod", Some("minio")), other];
 
-            let differing = differing_settings(&runs, Settings::retain_comparable);
+            let differing = differing_settings(&runs, Scope::Figures);
 
             assert_eq!(Vec::from_iter(differing), expected, "{case}");
         }

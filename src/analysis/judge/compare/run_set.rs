@@ -10,6 +10,7 @@ use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::results::experiment::{Experiment, Figures, Finder, Unfinished};
 use crate::analysis::results::read_error::ReadError;
 use crate::analysis::results::run_result::RunResult;
+use crate::analysis::results::scope::Scope;
 use crate::analysis::results::settings::{Settings, differing_settings, display_name, refit_note};
 use crate::model::info::RunInfo;
 use crate::model::result::{Outcome, StepReport};
@@ -325,7 +326,7 @@ fn settings_of(variant: &Variant, runs: &[Settings]) -> Vec<Settings> {
 /// The settings that aren't the same in all runs of both sets, with their values.
 fn differences_of_all(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let all_runs = [before, after].concat();
-    let mut names = differing_settings(&all_runs, Settings::retain_comparable);
+    let mut names = differing_settings(&all_runs, Scope::Figures);
 
     let mut lines = Vec::new();
     if let Some(refit) = refit_note(&all_runs) {
