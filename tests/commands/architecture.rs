@@ -1,73 +1,323 @@
 //! The borders between the folders of `src/`, as ARCHITECTURE.md describes them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-/// The imports of all files in a folder, without those of tests.
-fn imports(path: &Path) -> Vec<String> {
-    if path.is_dir() {
-        return fs::read_dir(path)
-            .unwrap()
-            .flat_map(|entry| imports(&entry.unwrap().path()))
-            .collect();
+/// What each folder may import: the folders after its colon, and all that those may import. A row
+/// names only rows above it, so there can be no cycle.
+const LAYERS: [&str; 26] = [
+    // Below both wings.
+    "exit:",
+    "input:",
+    "measure:",
+    "system:",
+    "model: exit input measure system",
+    "metrics: model",
+    "terminal: metrics",
+    "process: terminal",
+    "files: model",
+    // The wing that measures.
+    "profile: model",
+    "transport: profile process",
+    "messages: transport",
+    "roles: transport files",
+    "launch: roles",
+    // The wing that reports. `analysis` itself only exports its three folders.
+    "cost: model",
+    "analysis/results: cost files",
+    "analysis/judge: analysis/results",
+    "analysis/answer: analysis/judge",
+    "analysis: analysis/answer",
+    "output: analysis terminal",
+    // Above both wings.
+    "bench: launch output",
+    "compat: roles",
+    "cli: bench compat messages",
+    "fuzz: cli",
+    "lib: fuzz",
+    "main:",
+];
+
+/// A path below `crate`, such as `["model", "units", "Rate"]`.
+type ItemPath = Vec<String>;
+
+/// A file of `src/`, without its comments and tests.
+struct Module {
+    file: PathBuf,
+    path: ItemPath,
+    code: String,
+}
+
+/// A `pub use`, which gives `target` a second path.
+struct ReExport {
+    alias: ItemPath,
+    target: ItemPath,
+}
+
+impl Module {
+    fn new(file: PathBuf, code: &str) -> Self {
+        let mut path = Vec::new();
+        for name in file.with_extension("").iter().skip(1) {
+            if name != "mod" && name != "lib" {
+                path.push(name.to_str().unwrap().to_owned());
+            }
+        }
+        let code = without_tests(code);
+        Self { file, path, code }
     }
-    let is_test = path
-        .iter()
-        .any(|name| name == "tests" || name == "simulation" || name == "tests.rs");
-    let source = if is_test {
-        String::new()
-    } else {
-        fs::read_to_string(path).unwrap()
+
+    fn is_for_tests(&self) -> bool {
+        let names = ["fixtures", "simulation", "tests"];
+        self.path.iter().any(|name| names.contains(&name.as_str()))
+    }
+
+    /// All paths in the code that begin with `crate` or `super`, whether in a `use` or not.
+    fn mentioned_paths(&self) -> Vec<ItemPath> {
+        let mut paths = Vec::new();
+        for root in ["crate::", "super::"] {
+            for (at, _) in self.code.match_indices(root) {
+                let (before, mut rest) = self.code.split_at(at);
+                if before.ends_with(is_of_a_name) || before.ends_with("::") {
+                    continue;
+                }
+                for leaf in read_tree(&mut rest) {
+                    paths.push(self.absolute(&leaf.path));
+                }
+            }
+        }
+        paths
+    }
+
+    fn re_exports(&self) -> Vec<ReExport> {
+        let mut re_exports = Vec::new();
+        for keywords in ["pub use ", "pub(crate) use ", "pub(super) use "] {
+            for mut rest in self.code.split(keywords).skip(1) {
+                for leaf in read_tree(&mut rest) {
+                    let mut alias = self.path.clone();
+                    // Any name in the module may come from a glob.
+                    if leaf.name != "*" {
+                        alias.push(leaf.name);
+                    }
+                    let target = self.absolute(&leaf.path);
+                    re_exports.push(ReExport { alias, target });
+                }
+            }
+        }
+        re_exports
+    }
+
+    fn absolute(&self, relative: &[String]) -> ItemPath {
+        let mut path = self.path.clone();
+        for name in relative {
+            match name.as_str() {
+                "crate" => path.clear(),
+                "super" => path.truncate(path.len().saturating_sub(1)),
+                "self" | "*" => {}
+                _ => path.push(name.clone()),
+            }
+        }
+        path
+    }
+}
+
+/// Leaves out a file's module of tests, which rustfmt ends with a brace in the first column.
+fn without_tests(code: &str) -> String {
+    let Some((before, tests)) = code.split_once("#[cfg(test)]\nmod tests {") else {
+        return code.to_owned();
     };
-    source
-        .split("\nuse ")
-        .skip(1)
-        .map(|rest| rest.split(';').next().unwrap().to_owned())
-        .collect()
+    let (_, after) = tests.split_once("\n}\n").unwrap();
+    format!("{before}{after}")
+}
+
+/// One of the paths in a tree such as `a::{b, c::d as e}`.
+struct Leaf {
+    path: Vec<String>,
+    /// The name under which a `use` makes the path known.
+    name: String,
+}
+
+/// Reads the path or the tree of paths at the start of `text`, and moves `text` past it.
+fn read_tree(text: &mut &str) -> Vec<Leaf> {
+    let mut leaves = Vec::new();
+    if skip(text, "{") {
+        while !skip(text, "}") {
+            leaves.extend(read_tree(text));
+            skip(text, ",");
+        }
+        return leaves;
+    }
+
+    let first = read_name(text);
+    if !skip(text, "::") {
+        let mut name = first.clone();
+        if skip(text, "as ") {
+            name = read_name(text);
+        }
+        let path = vec![first];
+        return vec![Leaf { path, name }];
+    }
+    for mut leaf in read_tree(text) {
+        leaf.path.insert(0, first.clone());
+        if leaf.name == "self" {
+            leaf.name.clone_from(&first);
+        }
+        leaves.push(leaf);
+    }
+    leaves
+}
+
+/// Moves `text` past `token`, if it begins with that token.
+fn skip(text: &mut &str, token: &str) -> bool {
+    let Some(rest) = text.trim_start().strip_prefix(token) else {
+        return false;
+    };
+    *text = rest;
+    true
+}
+
+fn read_name(text: &mut &str) -> String {
+    if skip(text, "*") {
+        return "*".to_owned();
+    }
+    let start = text.trim_start();
+    let length = start.find(|c| !is_of_a_name(c)).unwrap_or(start.len());
+    assert!(length > 0 || start.starts_with('<'), "no path: {start:.40}");
+    let (name, rest) = start.split_at(length);
+    *text = rest;
+    name.to_owned()
+}
+
+/// Each folder of [`LAYERS`] with all folders that it may import, including itself.
+fn allowed_imports() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
+    let mut allowed: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for row in LAYERS {
+        let (folder, below) = row.split_once(':').unwrap();
+        let mut imports = BTreeSet::from([folder]);
+        for lower in below.split_whitespace() {
+            assert!(allowed.contains_key(lower), "{lower} isn't above `{row}`");
+            imports.extend(&allowed[lower]);
+        }
+        allowed.insert(folder, imports);
+    }
+    allowed
+}
+
+/// The folder that a path lies in, as [`LAYERS`] names it.
+fn folder_of(path: &[String]) -> String {
+    if let [outer, inner, ..] = path {
+        let row = format!("{outer}/{inner}:");
+        if LAYERS.iter().any(|layer| layer.starts_with(&row)) {
+            return format!("{outer}/{inner}");
+        }
+    }
+    path.first().map_or("lib", String::as_str).to_owned()
+}
+
+/// The folder of `path`, and those to which re-exports lead from there.
+fn folders_reached(path: &ItemPath, re_exports: &[ReExport]) -> BTreeSet<String> {
+    let mut seen = BTreeSet::new();
+    let mut pending = vec![path];
+    while let Some(path) = pending.pop() {
+        if !seen.insert(path) {
+            continue;
+        }
+        for re_export in re_exports {
+            if path.starts_with(&re_export.alias) {
+                pending.push(&re_export.target);
+            }
+        }
+    }
+    seen.into_iter().map(|path| folder_of(path)).collect()
+}
+
+/// A line for each import of these modules that [`LAYERS`] doesn't allow.
+fn forbidden_imports(modules: &[Module]) -> Vec<String> {
+    let allowed = allowed_imports();
+    let re_exports: Vec<_> = modules.iter().flat_map(Module::re_exports).collect();
+    let mut lines = Vec::new();
+    for module in modules {
+        let file = module.file.display();
+        let Some(may_import) = allowed.get(folder_of(&module.path).as_str()) else {
+            lines.push(format!("{file} has no row in LAYERS"));
+            continue;
+        };
+        for path in module.mentioned_paths() {
+            for folder in folders_reached(&path, &re_exports) {
+                if !may_import.contains(folder.as_str()) {
+                    lines.push(format!("{file} imports {folder}: {}", path.join("::")));
+                }
+            }
+        }
+    }
+    lines
+}
+
+/// The modules of `src/` that aren't only for tests.
+fn modules() -> Vec<Module> {
+    let mut modules = Vec::new();
+    for (file, code) in sources("src".into()) {
+        let module = Module::new(file, &code);
+        if !module.is_for_tests() {
+            modules.push(module);
+        }
+    }
+    assert!(modules.len() > 100, "only {} were found", modules.len());
+    modules
+}
+
+#[test]
+fn each_folder_imports_only_the_layers_below_it() {
+    let forbidden = forbidden_imports(&modules());
+
+    assert!(forbidden.is_empty(), "{forbidden:#?}");
+}
+
+#[test]
+fn a_forbidden_import_is_found_however_it_is_written() {
+    let model = "pub(crate) use crate::cost::{Traffic as Bytes};";
+    for code in [
+        "use crate::cost::Traffic;",
+        "use crate::{\n    model::{self, units},\n    cost::*,\n};",
+        "fn f() { g(crate::cost::expense::<u8>(1)); }",
+        "use super::super::cost;",
+        "use crate::model::Bytes;",
+    ] {
+        let modules = [
+            Module::new("src/model/mod.rs".into(), model),
+            Module::new("src/roles/process.rs".into(), code),
+        ];
+
+        let forbidden = forbidden_imports(&modules).join("\n");
+
+        assert!(forbidden.contains("process.rs imports cost"), "{code}");
+    }
 }
 
 #[test]
 fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
-    let clients = "delta rdkafka Cluster PacedProducer QueueProducer QueueConsumer QueueSubscription OpenSubscription s3mq_server";
+    let clients = "delta rdkafka Cluster PacedProducer QueueProducer QueueConsumer \
+                   QueueSubscription OpenSubscription s3mq_server";
+    let without_queue = ["measure", "roles", "bench"];
+    let without_clients = ["model", "files", "cost", "analysis", "output", "launch"];
 
-    for (folder, layers_above) in [
-        (
-            "measure",
-            "cli bench launch roles transport output analysis cost model s3mq_queue",
-        ),
-        ("model", "cli bench launch roles transport output analysis"),
-        ("cost", "cli bench launch roles transport output analysis"),
-        ("analysis", "cli bench launch roles transport output"),
-        ("output", "cli bench launch roles transport"),
-        ("roles", "cli bench launch s3mq_queue"),
-        ("launch", "cli bench"),
-        ("bench", "cli s3mq_queue"),
-    ] {
-        let forbidden: Vec<_> = clients.split(' ').chain(layers_above.split(' ')).collect();
-        let imports = imports(&Path::new("src").join(folder));
-        assert!(imports.len() > 10, "{folder}");
+    for module in modules() {
+        let folder = module.path.first().map_or("lib", String::as_str);
+        let mut forbidden: Vec<_> = clients.split_whitespace().collect();
+        if without_queue.contains(&folder) {
+            forbidden.push("s3mq_queue");
+        } else if !without_clients.contains(&folder) {
+            continue;
+        }
 
-        for import in imports {
-            let mut names = import.split(|c: char| !c.is_alphanumeric() && c != '_');
+        for rest in module.code.split("\nuse ").skip(1) {
+            let (import, _) = rest.split_once(';').unwrap();
+            let mut names = import.split(|c| !is_of_a_name(c));
             assert!(
                 !names.any(|name| forbidden.contains(&name)),
-                "{folder}: {import}"
+                "{}: {import}",
+                module.file.display()
             );
-        }
-    }
-}
-
-#[test]
-fn only_cli_imports_compat() {
-    for folder in fs::read_dir("src")
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-    {
-        if !["cli", "compat"].iter().any(|name| folder.ends_with(name)) {
-            let import = imports(&folder)
-                .into_iter()
-                .find(|import| import.contains("compat"));
-            assert_eq!(import, None, "{}", folder.display());
         }
     }
 }
