@@ -201,6 +201,14 @@ fn a_healthy_sweep_has_one_chart_for_each_question() {
 }
 
 #[test]
+fn the_timeline_beside_kafka_has_a_point_for_each_second() {
+    let html = page_of(&reference("."));
+
+    let table = between(&html, "Values: p99 over time", "</table>")[0];
+    assert_eq!(between(table, "\"><td>", "</td>")[..3], ["1", "2", "3"]);
+}
+
+#[test]
 fn the_backlog_is_unfolded_if_it_grew() {
     let mut results = reference("delta");
     results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Degrading;

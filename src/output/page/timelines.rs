@@ -340,7 +340,11 @@ impl Timeline<'_> {
     }
 
     /// The number of intervals between two data files of a producer, rounded to a whole number.
+    /// Kafka has no data files.
     fn intervals_per_commit(&self) -> f64 {
+        if !self.step.has_store() {
+            return 1.0;
+        }
         let seconds = self.sweep.context.file_interval_seconds(self.step);
         let intervals = seconds / self.interval_seconds().max(Buckets::MIN_SECONDS);
         intervals.round().min(self.intervals.len() as f64)
