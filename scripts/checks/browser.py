@@ -44,7 +44,7 @@ LINES = """lines => lines.filter(one => one.querySelector('.marker')).map(one =>
     const style = getComputedStyle(one.querySelector('.line'));
     return {name: one.dataset.name, fill: style.fill, look: style.strokeDasharray + one.querySelector('.marker').getAttribute('d')};
 })"""
-BARS = """figure => [...figure.querySelectorAll('.track:not(.broken)')].map(track => ({
+BARS = """figure => [...figure.querySelectorAll('.track:not(:has(.broken))')].map(track => ({
     label: track.nextElementSibling.textContent,
     pixels: [...track.children].reduce((sum, part) => sum + part.getBoundingClientRect().width, 0),
 }))"""

@@ -50,6 +50,31 @@ impl Bar {
         self.high.max(self.low())
     }
 
+    fn range(&self) -> f64 {
+        self.length() - self.low()
+    }
+
+    /// The length to which the longest parts are cut, so that the bar fits an axis that ends at
+    /// `end`. The other parts keep their true lengths. It is infinite if the whole bar fits.
+    fn max_piece_length(&self, end: f64) -> f64 {
+        if self.length() <= end {
+            return f64::INFINITY;
+        }
+        let mut lengths: Vec<_> = self.parts.iter().map(|part| part.amount).collect();
+        lengths.push(self.range());
+        lengths.sort_by(f64::total_cmp);
+
+        let mut room = end;
+        for (index, &length) in lengths.iter().enumerate() {
+            let equal_share = room / (lengths.len() - index) as f64;
+            if length > equal_share {
+                return equal_share;
+            }
+            room -= length;
+        }
+        f64::INFINITY
+    }
+
     /// Whether the range is more than a rounding error.
     fn has_range(&self) -> bool {
         self.high > 1.001 * self.low()
@@ -95,8 +120,8 @@ impl BarChart {
     }
 
     fn row(&self, bar: &Bar, end: f64) -> Markup {
-        let is_broken = bar.length() > end;
-        let whole_width = end.max(bar.length());
+        let max_length = bar.max_piece_length(end);
+        let width = |amount: f64| format!("width:{}", percent(amount.min(max_length), end));
         html! {
             div.bar {
                 span.name {
@@ -105,15 +130,13 @@ impl BarChart {
                     }
                     (bar.name)
                 }
-                div.track.broken[is_broken] {
+                div.track {
                     @for part in bar.parts.iter().filter(|part| part.amount > 0.0) {
-                        span role="img" class={ "p" (part.index) }
-                            style={ "width:" (percent(part.amount, whole_width)) }
-                            title={ (self.part_names[part.index]) ": " (self.unit.label(part.amount)) }
-                            {}
+                        span.(format!("p{}", part.index)).broken[part.amount > max_length]
+                            role="img" style=(width(part.amount)) title=(self.describe(part)) {}
                     }
                     @if bar.has_range() {
-                        span.range style={ "width:" (percent(bar.high - bar.low(), whole_width)) } {}
+                        span.range.broken[bar.range() > max_length] style=(width(bar.range())) {}
                     }
                     @for limit in &self.limits {
                         span.limit style={ "left:" (percent(limit.at, end)) } {}
@@ -122,6 +145,11 @@ impl BarChart {
                 b { (bar.label) }
             }
         }
+    }
+
+    fn describe(&self, part: &Part) -> String {
+        let amount = self.unit.label(part.amount);
+        format!("{}: {amount}", self.part_names[part.index])
     }
 
     fn axis(&self, end: f64) -> Markup {
@@ -151,7 +179,7 @@ impl BarChart {
                     li { span.swatch.range {} (self.range_name) }
                 }
                 @if self.bars.iter().any(|bar| bar.length() > end) {
-                    li { span.swatch.broken.p0 {} "longer than the axis" }
+                    li { span.swatch.broken.p0 {} "shortened to fit" }
                 }
                 @for limit in &self.limits {
                     li { span.swatch.limit {} (limit.name) }

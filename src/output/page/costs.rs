@@ -38,7 +38,7 @@ pub(super) fn section(results: &ResultSet) -> Markup {
     let chart = BarChart {
         title,
         part_names: &PART_NAMES,
-        range_name: "may come on top",
+        range_name: "may come on top, such as for polling",
         bars,
         limits: cost_limits(sweeps, ShownRates::All),
         unit: AxisUnit::Dollars,

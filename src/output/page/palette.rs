@@ -49,7 +49,7 @@ const PARTS: [Ink; 6] = [
     ink("p1", "#34435a", "#cfd8e6"),
     ink("p2", "#c2a878", "#96804f"),
     ink("p3", "#5d4c38", "#f0dfbc"),
-    ink("p4", "#8593a6", "#8a98ab"),
+    ink("p4", "#94829f", "#ab97ba"),
     ink("p5", "#8c8c8c", "#7d7d7d"),
 ];
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::measure::Stage;
 use crate::model::result::Outcome;
 
 /// The rates 10,000, 130,000 and 250,000 on MinIO (`delta`), or also on Kafka (`.`).
@@ -239,8 +240,31 @@ fn an_overloaded_run_breaks_its_bar_and_flattens_no_other() {
 
     let lengths = bar_lengths(&html).into_iter().map(f64::round);
     assert_eq!(Vec::from_iter(lengths), [40.0, 80.0, 100.0]);
-    assert_eq!(html.matches("track broken").count(), 1);
-    assert_has(&html, &["<b>6.44 s</b>", "longer than the axis"]);
+    let tracks = between(&html, "class=\"track", "</div>");
+    let are_broken = tracks.iter().map(|track| track.contains("broken"));
+    assert_eq!(Vec::from_iter(are_broken), [false, false, true]);
+    assert_has(&html, &["<b>6.44 s</b>", "shortened to fit"]);
+}
+
+#[test]
+fn a_broken_bar_keeps_the_lengths_of_its_short_stages() {
+    let mut results = reference("delta");
+    set_means(&mut results, [40.0, 80.0, 6_010.0]);
+    let overloaded = &mut results.sweeps[0].rates[2].result;
+    overloaded.verdict.outcome = Outcome::Degrading;
+    for summary in &mut overloaded.consumer.stages {
+        summary.mean_us = match summary.stage {
+            Stage::Sealed => 10_000.0,
+            Stage::Delivered => 6_000_000.0,
+            _ => 0.0,
+        };
+    }
+
+    let html = stages::section(&results).into_string();
+
+    // The axis ends at 100 ms.
+    let track = between(&html, "class=\"track", "</div>")[2];
+    assert_eq!(between(track, "width:", "%"), ["10.00", "90.00"]);
 }
 
 #[test]
