@@ -259,9 +259,9 @@ fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String 
     if !is_winner {
         String::new()
     } else if sweep.context.kafka_runs.is_empty() {
-        best.to_owned()
+        format!("{best} to pass")
     } else {
-        format!("the store's {best}")
+        format!("the store's {best} to pass")
     }
 }
 

@@ -9,7 +9,7 @@ use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, add_broker_price, cost_limits, latency_limits};
 use super::timelines::Timelines;
 use super::variants::latency_over_option;
-use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, RunVerdict, Sweep};
 use crate::cost::{Deployment, MonthlyCost};
 use crate::model::amounts::{latency, three_digits};
 use crate::model::result::Outcome;
@@ -97,8 +97,9 @@ fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
         _ if step.verdict.outcome != Outcome::Sustained => PinKind::Plain,
         Some(Decision::Missed) => PinKind::Failed,
         _ if ms.is_none() => return,
+        _ if matches!(RunVerdict::of(step), RunVerdict::Undecided(_)) => PinKind::Undecided,
         Some(Decision::Met) if request.is_chosen && assessment.passes() => PinKind::Chosen,
-        Some(Decision::Undecided) if request.is_chosen => PinKind::Undecided,
+        Some(Decision::Undecided) => PinKind::Undecided,
         _ => PinKind::Plain,
     };
     chart.pins.push(Pin {

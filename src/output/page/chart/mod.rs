@@ -269,7 +269,7 @@ pub(super) struct Pin {
 pub(super) enum PinKind {
     Plain,
     Chosen,
-    /// The point was chosen, but a longer run may miss the objective.
+    /// The run, or its objective, is undecided.
     Undecided,
     Failed,
     BreakEven,
