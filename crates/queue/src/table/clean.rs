@@ -3,13 +3,16 @@
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future};
+use object_store::ObjectMeta;
+use object_store::path::Path;
 
 use super::commit::TIP_MAY_BE_STALE;
-use super::key_forms::{MARKER, OwnFiles};
+use super::key_forms::MARKER;
 use super::marker::mark_as_deleting;
 use super::objects::{delete_all, delete_one, list};
+use super::own_files::OwnFiles;
 use super::ownership::{Directory, inspect_directory};
-use super::provenance::{is_made_by_s3mq, own_files};
+use super::provenance::is_made_by_s3mq;
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
@@ -18,6 +21,9 @@ use crate::log::lake::Lake;
 /// until it next checks the log, which it does once a minute.
 const MAX_PASSES: u32 = 30;
 
+/// How many objects are examined at the same time. A few of them need a request.
+const CHECKS_AT_ONCE: usize = 16;
+
 /// Deletes what s3mq made in the directory of `lake`. Nobody may be using the directory. Returns
 /// the objects of others, which are left in place.
 pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreign>, CoreError>> {
@@ -25,8 +31,8 @@ pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreig
         let Directory::Ours { foreign } = inspect_directory(lake).await? else {
             return Ok(None);
         };
-        let files = own_files(lake).await?;
-        delete_all_but_the_marker(lake, files).await?;
+        let files = OwnFiles::find(lake).await?;
+        delete_all_but_the_marker(lake, &files).await?;
         delete_marker(lake).await?;
         Ok(foreign)
     })
@@ -41,8 +47,8 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             if is_made_by_s3mq(lake).await?
                 || matches!(inspect_directory(lake).await?, Directory::Ours { .. })
             {
-                let files = own_files(lake).await?;
-                delete_all_but_the_marker(lake, files).await?;
+                let files = OwnFiles::find(lake).await?;
+                delete_all_but_the_marker(lake, &files).await?;
                 in_use.push((lake, files));
             }
         }
@@ -55,7 +61,7 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
             for (lake, files) in std::mem::take(&mut in_use) {
                 let is_made_anew = lake.read_entry(0).await?.is_some();
-                if !is_made_anew && delete_new_objects(lake, files).await? {
+                if !is_made_anew && delete_new_objects(lake, &files).await? {
                     in_use.push((lake, files));
                 } else {
                     delete_marker(lake).await?;
@@ -71,7 +77,7 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
 }
 
 /// Deletes our objects that were written since the last pass. Returns whether there were any.
-async fn delete_new_objects(lake: &Lake, files: OwnFiles) -> Result<bool, CoreError> {
+async fn delete_new_objects(lake: &Lake, files: &OwnFiles) -> Result<bool, CoreError> {
     // List twice, since a listing may lack an object that is being written.
     for _ in 0..2 {
         if delete_where(lake, files, |_| true).await? > 0 {
@@ -85,11 +91,8 @@ async fn delete_new_objects(lake: &Lake, files: OwnFiles) -> Result<bool, CoreEr
 ///
 /// After an interruption, something must still prove that the directory is ours. Usually the marker
 /// does. If the store has no room for a marker, the log is the proof, so it is deleted last.
-async fn delete_all_but_the_marker(lake: &Lake, files: OwnFiles) -> Result<(), CoreError> {
-    let marked = lake
-        .store()
-        .unless_full(mark_as_deleting(lake, files))
-        .await;
+async fn delete_all_but_the_marker(lake: &Lake, files: &OwnFiles) -> Result<(), CoreError> {
+    let marked = lake.store().unless_full(mark_as_deleting(lake)).await;
     let is_store_full = marked.transpose()?.is_none();
     if is_store_full {
         delete_where(lake, files, |key| !key.starts_with("_delta_log/")).await?;
@@ -106,17 +109,25 @@ async fn delete_all_but_the_marker(lake: &Lake, files: OwnFiles) -> Result<(), C
 /// many were deleted.
 async fn delete_where(
     lake: &Lake,
-    files: OwnFiles,
+    files: &OwnFiles,
     should_delete: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<u64, CoreError> {
     let owned_lake = lake.clone();
+    let files = files.clone();
     let keys = list(lake, None)
-        .map_ok(|object| object.location)
-        .try_filter(move |key| {
-            let key = owned_lake.relative(key);
-            future::ready(files.include(&key) && key != MARKER && should_delete(&key))
-        });
+        .try_filter(move |object| {
+            let key = owned_lake.relative(&object.location);
+            future::ready(key != MARKER && should_delete(&key))
+        })
+        .map_ok(move |object| key_if_ours(files.clone(), object))
+        .try_buffered(CHECKS_AT_ONCE)
+        .try_filter_map(future::ok);
     delete_all(lake, keys.boxed()).await
+}
+
+async fn key_if_ours(files: OwnFiles, object: ObjectMeta) -> object_store::Result<Option<Path>> {
+    let is_ours = files.include(&object).await?;
+    Ok(is_ours.then_some(object.location))
 }
 
 async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
@@ -125,28 +136,48 @@ async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use arrow_schema::{DataType, Field, Schema};
+    use parquet::arrow::ArrowWriter;
+    use parquet::file::properties::WriterProperties;
+
     use super::*;
+    use crate::data::parquet_file::DataFormat;
+    use crate::data::parquet_file::for_deltalake::writer_properties;
     use crate::table::access::{CLIENT, DELTALAKE};
     use crate::table::create::{NewTable, create};
     use s3mq_server::Server;
 
+    const OURS: &str = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.parquet";
+    const THEIRS: &str = "part-00001-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.parquet";
+
+    async fn write_empty_file(lake: &Lake, name: &str, properties: WriterProperties) {
+        let column = Field::new("data", DataType::Binary, true);
+        let schema = Arc::new(Schema::new(vec![column]));
+        let writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties)).unwrap();
+        let file = writer.into_inner().unwrap();
+        lake.write_file(name, file.into()).await.unwrap();
+    }
+
     #[s3mq_testkit::test]
-    async fn an_interrupted_deletion_still_knows_the_files_of_the_deltalake_client() {
+    async fn a_resumed_deletion_takes_only_the_files_of_the_deltalake_client() {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
             .await
             .unwrap();
         let mut lake = Lake::on_server(&server, "queue").await;
         lake.more_properties = vec![(CLIENT, DELTALAKE.to_owned())];
         create(&lake, NewTable::Bytes(&[])).await.unwrap();
-        let file = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.parquet";
-        lake.write_file(file, "PAR1".into()).await.unwrap();
-        // The deletion stops once the log is gone.
-        let files = own_files(&lake).await.unwrap();
-        mark_as_deleting(&lake, files).await.unwrap();
+        write_empty_file(&lake, OURS, writer_properties(DataFormat::default())).await;
+        // The deletion stops once the log is gone, and another program then writes a file.
+        mark_as_deleting(&lake).await.unwrap();
         delete_one(&lake, lake.entry_key(0)).await.unwrap();
+        write_empty_file(&lake, THEIRS, WriterProperties::default()).await;
 
-        assert_eq!(empty_directory(&lake).await.unwrap(), None);
+        empty_directory(&lake).await.unwrap();
 
-        assert_eq!(list(&lake, None).count().await, 0);
+        let keys = list(&lake, None).map_ok(|object| lake.relative(&object.location));
+        let left: Vec<_> = keys.try_collect().await.unwrap();
+        assert_eq!(left, [THEIRS]);
     }
 }

@@ -25,22 +25,6 @@ pub(super) enum Form<'a> {
     Foreign,
 }
 
-/// Which names the data files have that s3mq may delete from a directory of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OwnFiles {
-    OfS3mq,
-    /// Also the names that delta-rs gives, since only the deltalake client has written such files.
-    AlsoOfDeltalake,
-}
-
-impl OwnFiles {
-    /// Whether a key, relative to the directory, is ours.
-    pub(super) fn include(self, key: &str) -> bool {
-        let is_deltalake_file = directory_of_deltalake_file(key) == Some("");
-        form_of(key) == Form::Ours("") || (self == Self::AlsoOfDeltalake && is_deltalake_file)
-    }
-}
-
 /// The form of a key, which is relative to the surveyed prefix.
 pub(super) fn form_of(key: &str) -> Form<'_> {
     let (directory, name) = split_last_segment(key);

@@ -3,8 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::access::DELTALAKE;
-use super::key_forms::{MARKER, OwnFiles};
+use super::key_forms::MARKER;
 use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::Lake;
@@ -32,11 +31,6 @@ impl Marker {
         let creator = self.0["createdBy"].as_str().unwrap_or_default();
         creator.starts_with("s3mq/")
     }
-
-    /// Whether the deletion that wrote this marker takes the data files of delta-rs too.
-    pub(super) fn is_for_deltalake(&self) -> bool {
-        self.is_created_by_s3mq() && self.0["client"] == DELTALAKE
-    }
 }
 
 /// Marks the directory of `lake` as made by s3mq.
@@ -45,13 +39,9 @@ pub(crate) async fn mark_directory(lake: &Lake) -> Result<(), CoreError> {
     lake.write_file(MARKER, marker.to_string().into()).await
 }
 
-/// Marks the directory of `lake` as made by s3mq, and its table as being deleted. The marker
-/// also remembers which `files` are ours, because it outlives the log that shows this.
-pub(super) async fn mark_as_deleting(lake: &Lake, files: OwnFiles) -> Result<(), CoreError> {
-    let mut marker = json!({ "createdBy": ENGINE_INFO, "deleting": true });
-    if files == OwnFiles::AlsoOfDeltalake {
-        marker["client"] = json!(DELTALAKE);
-    }
+/// Marks the directory of `lake` as made by s3mq, and its table as being deleted.
+pub(super) async fn mark_as_deleting(lake: &Lake) -> Result<(), CoreError> {
+    let marker = json!({ "createdBy": ENGINE_INFO, "deleting": true });
     lake.write_file(MARKER, marker.to_string().into()).await
 }
 

@@ -34,6 +34,7 @@ pub(crate) mod marker;
 pub(crate) mod objects;
 pub(crate) mod open;
 pub(crate) mod open_to_append;
+mod own_files;
 pub(crate) mod ownership;
 pub(crate) mod proposal;
 mod provenance;

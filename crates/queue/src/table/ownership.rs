@@ -10,10 +10,11 @@ use object_store::ObjectMeta;
 
 use super::access::{Access, is_created_by_s3mq};
 use super::identity::has_table;
-use super::key_forms::{Form, MAINTAINER, OwnFiles, directory_of_deltalake_file, form_of};
+use super::key_forms::{Form, MAINTAINER, directory_of_deltalake_file, form_of};
 use super::marker::Marker;
 use super::objects;
-use super::provenance::{is_made_by_s3mq, own_files};
+use super::own_files::OwnFiles;
+use super::provenance::is_made_by_s3mq;
 use crate::error::{CoreError, Foreign};
 use crate::log::announcement::table_of_announced;
 use crate::log::cleaned::CLEANED;
@@ -232,10 +233,10 @@ struct Survey {
     /// Paths of empty objects that an S3 console or another client created as folders, without the
     /// trailing slash of their keys.
     folders: Vec<String>,
-    /// The directories whose data files of delta-rs are ours.
-    for_deltalake: BTreeSet<String>,
+    /// The directories that have data files of delta-rs, and that s3mq has made.
+    own_directories: BTreeMap<String, OwnFiles>,
     /// The other directories with such files.
-    not_for_deltalake: BTreeSet<String>,
+    other_directories: BTreeSet<String>,
 }
 
 impl Survey {
@@ -248,28 +249,32 @@ impl Survey {
         foreign
     }
 
-    /// Whether the data files of delta-rs in `directory` are ours. Finding that out takes requests,
-    /// so the answer is no once many directories have turned out to be those of other programs.
-    async fn is_for_deltalake(&mut self, lake: &Lake, directory: &str) -> Result<bool, CoreError> {
-        if self.for_deltalake.contains(directory) {
-            return Ok(true);
+    /// Whether a data file of delta-rs in `directory` is ours. Finding that out takes requests, so
+    /// the answer is no once many directories have turned out to be those of other programs.
+    async fn is_own_deltalake_file(
+        &mut self,
+        lake: &Lake,
+        directory: &str,
+        file: &ObjectMeta,
+    ) -> Result<bool, CoreError> {
+        let is_new = !self.own_directories.contains_key(directory)
+            && !self.other_directories.contains(directory);
+        if is_new && self.other_directories.len() < MAX_FOREIGN_DIRECTORIES {
+            // A directory that can't be examined isn't known to be ours.
+            if let Ok(table) = lake.below(directory)
+                && is_made_by_s3mq(&table).await?
+            {
+                let files = OwnFiles::find(&table).await?;
+                self.own_directories.insert(directory.to_owned(), files);
+            } else {
+                self.other_directories.insert(directory.to_owned());
+            }
         }
-        if self.not_for_deltalake.contains(directory)
-            || self.not_for_deltalake.len() == MAX_FOREIGN_DIRECTORIES
-        {
+        let Some(files) = self.own_directories.get(directory) else {
             return Ok(false);
-        }
-        // A directory that can't be examined isn't known to be ours.
-        let is_ours = match lake.below(directory) {
-            Ok(table) => own_files(&table).await? == OwnFiles::AlsoOfDeltalake,
-            Err(_) => false,
         };
-        if is_ours {
-            self.for_deltalake.insert(directory.to_owned());
-        } else {
-            self.not_for_deltalake.insert(directory.to_owned());
-        }
-        Ok(is_ours)
+        let is_ours = files.include(file).await;
+        is_ours.map_err(|error| lake.failed_file(&file.location, &error))
     }
 
     /// Classifies a listed object by its key, and counts it.
@@ -280,7 +285,7 @@ impl Survey {
         let may_be_folder = listed.size == 0 && !key.as_ref().contains('.');
         let mut form = form_of(&relative);
         if let Some(directory) = directory_of_deltalake_file(&relative)
-            && self.is_for_deltalake(lake, directory).await?
+            && self.is_own_deltalake_file(lake, directory, listed).await?
         {
             form = Form::Ours(directory);
         }
