@@ -173,6 +173,25 @@ fn each_client_has_to_meet_the_objective_itself() {
 }
 
 #[test]
+fn an_undecided_miss_of_one_client_does_not_sound_like_a_pass() {
+    let report = report_on_both(|file| {
+        let result = &mut file["result"];
+        for percentile in result["consumer"]["percentiles"].as_array_mut().unwrap() {
+            percentile["us"] = 510_000.into();
+        }
+        result["consumer"]["latency"]["p99_us"] = 510_000.into();
+        for bounds in result["confidence_intervals"].as_array_mut().unwrap() {
+            bounds["low_us"] = 450_000.into();
+            bounds["high_us"] = 550_000.into();
+        }
+    });
+
+    let headline = on_one_line(&report.exits(0).stdout);
+    let expected = "may be missed with client=deltalake at 10,000/s";
+    report.check(headline.contains(expected), expected);
+}
+
+#[test]
 fn deltalake_is_never_the_cheaper_side() {
     let beside_ours = report_on_both(|file| set_cost(file, 1));
 

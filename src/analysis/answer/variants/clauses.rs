@@ -47,7 +47,13 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
     };
     let objective = objective_name(contests, sweeps);
     let decision = worst_decision(contests);
-    if decision != Decision::Missed {
+    let mut worst: Vec<_> = contests.iter().collect();
+    if decision == Decision::Missed {
+        worst.retain(|contest| contest.decision == decision);
+    } else {
+        worst.retain(|contest| contest.winner.is_none());
+    }
+    if worst.is_empty() {
         let meets = verb("meet", decision);
         let rate = highest_common_rate(contests).grouped();
         let goal = format!("{meets} {objective} at {rate} messages/s");
@@ -57,10 +63,6 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         return format!("every {noun} {goal}");
     }
 
-    let worst: Vec<_> = contests
-        .iter()
-        .filter(|contest| contest.decision == decision)
-        .collect();
     let count = distinct(worst.iter().map(|contest| &contest.workload)).len();
     let first = format!("{} at {}/s", worst[0].workload, worst[0].rate.grouped());
     // A run may fail for its backlog alone, while the objective's limits hold.
@@ -70,10 +72,11 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
             .step(worst[0].rate)
             .is_some_and(|step| sweep.context.assess(step).worst_failure().is_some())
     });
-    let outcome = if misses_limit {
-        format!("{objective} is missed")
-    } else {
-        "a rate is not sustained".to_owned()
+    let outcome = match (misses_limit, decision) {
+        (true, Decision::Missed) => format!("{objective} is missed"),
+        (true, _) => format!("{objective} may be missed"),
+        (false, Decision::Missed) => "a rate is not sustained".to_owned(),
+        (false, _) => "a rate may not be sustained".to_owned(),
     };
     if count == 1 {
         return format!("{outcome} with {first}");
