@@ -77,7 +77,7 @@ def shown(page: Page) -> list[list[float]]:
 def bars_out_of_scale(page: Page) -> list[str]:
     """The bars of stages whose length on the screen doesn't fit their label, judged by the longest whole bar."""
     bars = [bar for bar in page.locator("figure.bars").first.evaluate(BARS) if bar["label"].endswith("s")]
-    amounts = [milliseconds(bar["label"].split(" to ")[-1]) for bar in bars]
+    amounts = [milliseconds(bar["label"].split(" to ")[-1].removeprefix("over ")) for bar in bars]
     pixels_per_ms = max((bar["pixels"] for bar in bars), default=0) / max(amounts, default=1)
     return [bar["label"] for bar, ms in zip(bars, amounts) if abs(bar["pixels"] - ms * pixels_per_ms) > 3 + pixels_per_ms + 0.01 * bar["pixels"]]
 

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use super::prose::{list, prose};
 use super::tables::with_tone;
-use crate::analysis::{Answer, Content, Detail, Kind, ResultSet, Table};
+use crate::analysis::{Answer, Content, Detail, Kind, ResultSet, Table, Tone};
 
 pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
     let sentences = answer.sentences_beside_costs();
@@ -114,8 +114,9 @@ fn may_wrap(table: &Table, index: usize) -> bool {
 fn is_minor(table: &Table, index: usize) -> bool {
     let column = &table.columns[index];
     if column.content == Content::Verdict {
-        // Only a sustained rate meets an objective.
-        return table.position(Content::Objective).is_some();
+        // A run may meet `--assert` without being sustained, so only good verdicts give way.
+        let is_good = |row: &Vec<Option<Tone>>| row[index] == Some(Tone::Good);
+        return table.position(Content::Objective).is_some() && table.tones.iter().all(is_good);
     }
     match column.detail {
         None | Some(Detail::CatchUp | Detail::Throughput) => false,

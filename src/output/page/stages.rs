@@ -107,12 +107,12 @@ fn bar(group: &RunGroup) -> Option<Bar> {
     steps.retain(|step| mean_latency_us(step) > 0.0);
     steps.sort_by(|a, b| mean_latency_us(a).total_cmp(&mean_latency_us(b)));
     let fastest = steps.first()?;
-    let high_us = mean_latency_us(steps.last()?);
+    let slowest = steps.last()?;
+    let high_us = mean_latency_us(slowest);
 
-    let mut label = latency(mean_latency_us(fastest) / 1e6);
-    let high = latency(high_us / 1e6);
-    if label != high {
-        label += &format!(" to {high}");
+    let mut label = mean_in_words(fastest);
+    if label != mean_in_words(slowest) {
+        label += &format!(" to {}", mean_in_words(slowest));
     }
     Some(Bar {
         name: group.name.clone(),
@@ -124,6 +124,18 @@ fn bar(group: &RunGroup) -> Option<Bar> {
             .iter()
             .any(|step| step.verdict.outcome != Outcome::Sustained),
     })
+}
+
+/// A run's mean latency. That of a collapsed run lacks its slowest messages.
+fn mean_in_words(step: &StepReport) -> String {
+    let mean = latency(mean_latency_us(step) / 1e6);
+    if step.verdict.outcome == Outcome::Collapsed {
+        format!("over {mean}")
+    } else if step.verdict.harness_bound {
+        format!("~{mean}")
+    } else {
+        mean
+    }
 }
 
 /// Divides a run's mean latency among its stages.

@@ -247,6 +247,17 @@ fn an_overloaded_run_breaks_its_bar_and_flattens_no_other() {
 }
 
 #[test]
+fn the_mean_of_a_collapsed_run_is_only_a_lower_bound() {
+    let mut results = reference("delta");
+    set_means(&mut results, [40.0, 80.0, 90.0]);
+    results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Collapsed;
+
+    let html = stages::section(&results).into_string();
+
+    assert_has(&html, &["<b>80 ms</b>", "<b>over 90 ms</b>"]);
+}
+
+#[test]
 fn a_broken_bar_keeps_the_lengths_of_its_short_stages() {
     let mut results = reference("delta");
     set_means(&mut results, [40.0, 80.0, 6_010.0]);
