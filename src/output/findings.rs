@@ -152,7 +152,10 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> Styled {
     let figures = comparison.figures();
     let rows = comparison_rows(&figures);
     let tones = comparison_tones(&figures);
-    text.append(&table_of_outcomes(&rows, &tones, &["95% CI"]));
+    // The rate and the figure name a row, after the variant if there is one.
+    let has_variants = !varied_names(figures.iter().map(|row| &row.variant)).is_empty();
+    let name_columns = 2 + usize::from(has_variants);
+    text.append(&table_of_outcomes(&rows, &tones, name_columns));
 
     let mut sentences = comparison.notes.clone();
     sentences.push(comparison.verdict("the first set", "the second"));

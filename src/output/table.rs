@@ -27,32 +27,37 @@ pub(crate) fn text_table_pointing_to(
 ) -> String {
     let rows: Vec<_> = rows.into_iter().collect();
     let max_width = terminal_width(std::io::stdout());
-    aligned_within(source, &columns_of(&rows, optional_columns), max_width).to_string()
+    let layout = Layout {
+        name_columns: 1,
+        max_width,
+    };
+    aligned_within(source, &columns_of(&rows, optional_columns), &layout).to_string()
 }
 
-/// Like [`text_table`], for rows that end with an outcome. `tones` has the tone of each row.
+/// Lays out rows that end with an outcome, and keeps all their columns. `tones` has the tone of
+/// each row, and the first `name_columns` say what a row is about.
 pub(super) fn table_of_outcomes(
     rows: &[Row],
     tones: &[Option<Tone>],
-    optional_columns: &[&str],
+    name_columns: usize,
 ) -> Styled {
-    let mut columns = columns_of(rows, optional_columns);
+    let mut columns = columns_of(rows, &[]);
     if let Some(outcomes) = columns.last_mut() {
         for (cell, &tone) in outcomes.cells.iter_mut().skip(1).zip(tones) {
             *cell = with_colour(&cell.to_string(), tone);
         }
     }
-    aligned_within(SUMMARY_FILE, &columns, terminal_width(std::io::stdout()))
+    let layout = Layout {
+        name_columns,
+        max_width: terminal_width(std::io::stdout()),
+    };
+    aligned_within(SUMMARY_FILE, &columns, &layout)
 }
 
-fn aligned_within(source: &str, columns: &[TextColumn], max_width: usize) -> Styled {
+fn aligned_within(source: &str, columns: &[TextColumn], layout: &Layout) -> Styled {
     if columns.is_empty() {
         return Styled::default();
     }
-    let layout = Layout {
-        name_columns: 1,
-        max_width,
-    };
     let table = layout.render(columns);
     let mut text = Styled::join(&table.lines, "\n");
     text.push_str("\n");
@@ -201,7 +206,13 @@ mod tests {
             ("verdict", "sustained".to_owned()),
         ];
         let columns = columns_of(&[row], &["p75 ms"]);
-        let lines = |width| aligned_within("summary.csv", &columns, width).to_string();
+        let lines = |max_width| {
+            let layout = Layout {
+                name_columns: 1,
+                max_width,
+            };
+            aligned_within("summary.csv", &columns, &layout).to_string()
+        };
         let whole = "rate/s  p75 ms    verdict\n  1000     1.0  sustained\n";
         assert_eq!(lines(usize::MAX), whole);
         assert_eq!(lines(25), whole);
