@@ -184,7 +184,7 @@ impl Lead {
                 .step(rate)
                 .map(|step| badness(step, &worst.context))
         })?;
-        // The finding counts the passes at one rate, and says nothing of a higher one.
+        // The finding counts the passes at one rate, so only that rate can be its failure.
         lead.failed_rate = (!worst.passes_at(rate)).then_some(rate);
         Some(lead)
     }
