@@ -1,9 +1,10 @@
-//! `s3mq checkpoint` when it fails or is interrupted.
+//! `s3mq checkpoint` when it fails or is interrupted, and checkpoints that are damaged.
 
 use std::net::TcpListener;
 
 use rustix::process::Signal;
 
+use crate::support::messages::send;
 use crate::support::processes::wait_for;
 use crate::support::store::Store;
 
@@ -37,4 +38,19 @@ fn a_failed_checkpoint_says_what_it_sent() {
         requests.as_array().is_some_and(|rows| !rows.is_empty()),
         "it does not say what it sent",
     );
+}
+
+#[test]
+fn a_damaged_checkpoint_gets_one_warning() {
+    let store = Store::start();
+    send(&store, "", "a\n").exits(0);
+    let checkpoint = store.s3mq("checkpoint --lake-path t --at-version 1");
+    checkpoint.run().exits(0);
+    assert_eq!(store.spoil(".checkpoint.parquet"), 1);
+
+    for command in ["receive --start snapshot", "maintain --retention 1d"] {
+        let finished = store.s3mq(&format!("{command} --lake-path t")).run();
+        let warnings = finished.exits(0).stderr.matches("is damaged").count();
+        finished.check(warnings == 1, format_args!("{warnings} warnings"));
+    }
 }

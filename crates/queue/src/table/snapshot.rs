@@ -101,10 +101,10 @@ fn without_checkpoints(
     let file = lake.describe_key(&newest);
     match build(lake, version, &engine_without(lake, damaged)) {
         Ok(snapshot) => {
-            tracing::warn!(
+            lake.warn_once(&format!(
                 "the checkpoint {file} is damaged, so older files of the log are read until the \
                  next checkpoint"
-            );
+            ));
             Ok(snapshot)
         }
         Err(error) if is_store_error(&error) => Err(error.into()),
@@ -135,9 +135,9 @@ fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<TableSnapshot> {
         Ok(snapshot) => {
             let place = lake.describe();
             let problem = one_line(&problem);
-            tracing::warn!(
+            lake.warn_once(&format!(
                 "{place}: {problem}; the log was listed without `_last_checkpoint` instead"
-            );
+            ));
             Ok(snapshot)
         }
         Err(error) if is_store_error(&error) => Err(error),

@@ -31,6 +31,8 @@ pub(crate) struct Lake {
     prefix: Prefix,
     log: LogStoreRef,
     discovery: Arc<Mutex<Discovery>>,
+    /// The texts that were passed to [`Lake::warn_once`].
+    warnings: Arc<Mutex<HashSet<String>>>,
     /// The table's identity; `None` unless this value is [bound](Lake::bound_to_one_table).
     identity: Option<Arc<OnceLock<Identity>>>,
     cache: Option<Arc<LogCache>>,
@@ -115,10 +117,28 @@ impl Lake {
             prefix,
             log,
             discovery: Arc::default(),
+            warnings: Arc::default(),
             identity: None,
             cache: None,
             is_for_tests: false,
             more_properties: Vec::new(),
+        }
+    }
+
+    /// The same location on other connections. Only the warnings so far carry over.
+    pub(crate) fn through(&self, store: &Store) -> Self {
+        Self {
+            warnings: self.warnings.clone(),
+            ..Self::at(self.log.root_url(), store.clone(), self.prefix.clone())
+        }
+    }
+
+    /// Logs a warning, unless this value or one of its clones has logged it before. One command may
+    /// open a table several times, and meets the same damage each time.
+    pub(crate) fn warn_once(&self, warning: &str) {
+        let is_new = self.warnings.lock().insert(warning.to_owned());
+        if is_new {
+            tracing::warn!("{warning}");
         }
     }
 
@@ -140,11 +160,7 @@ impl Lake {
 
     /// The same table, with all objects of these names treated as missing.
     pub(crate) fn hiding(&self, names: Vec<String>) -> Self {
-        Self::at(
-            self.log.root_url(),
-            self.store.hiding(names),
-            self.prefix.clone(),
-        )
+        self.through(&self.store.hiding(names))
     }
 
     /// Returns a handle that remembers the id of the first table that is opened through it or its

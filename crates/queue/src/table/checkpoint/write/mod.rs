@@ -149,10 +149,7 @@ async fn connect_and_write(
         Ok(store) => store,
         Err(error) => return failed(error.to_string()),
     };
-    let observed_lake = match Lake::new(&store, lake.prefix().clone()) {
-        Ok(observed_lake) => observed_lake,
-        Err(error) => return (store.requests(), Err(error)),
-    };
+    let observed_lake = lake.through(&store);
 
     let written = store
         .unless_full(write(observed_lake, reads, entries, job, kernel_guard))
