@@ -1,37 +1,47 @@
-"""Runs the manual's backup as it is printed, on a running queue whose log is listed with gaps.
+"""Runs the manual's backup as it is printed, beside a producer and the workers of a shared subscription.
 
-The store is the MinIO that the environment names, behind a proxy with that fault.
+The store is the MinIO that the environment names. A proxy lists the log with gaps. It also delays the listings of the
+workers' objects, so that the workers rewrite those objects between a listing and the copy.
 """
 
 import argparse
+import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
 import threading
+import time
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from scripts.built import ROOT, program
 
 from .manual import blocks
 
-FAULT = """
+WORKERS = 3
+FAULTS = """
 [[rule]]
 action = "omit"
 key = "*/_delta_log/*"
 delay_ms = 500
 keys = 1
+
+[[rule]]
+action = "delay"
+method = "LIST"
+key = "{path}/_s3mq*"
+delay_ms = 1100
 """
 
 
 @contextmanager
-def faulty_proxy() -> Iterator[str]:
+def faulty_proxy(path: str) -> Iterator[str]:
     """Gives the proxy's address."""
-    Path("faults.toml").write_text(FAULT)
+    Path("faults.toml").write_text(FAULTS.format(path=path))
     command = ["s3mq", "serve", "--listen=127.0.0.1:0", "--exit-on-stdin-eof", "--faults=faults.toml"]
     command.append(f"--proxy={os.environ['MINIO_S3_ENDPOINT']}")
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as proxy:
@@ -61,6 +71,36 @@ def running_producer(path: str, address: str) -> Iterator[subprocess.Popen[str]]
             sender.join()
 
 
+@contextmanager
+def running_workers(path: str) -> Iterator[None]:
+    """Runs the workers of a shared subscription, and waits until all have joined it."""
+    subscription = [f"--lake-path={path}", "--subscription=jobs"]
+    # The lease is long, so that a busy machine doesn't end a worker.
+    command = ["s3mq", "receive", *subscription, "--subscription-type=shared", "--follow", "--lease-seconds=60"]
+    with ExitStack() as stack:
+        workers = []
+        for _ in range(WORKERS):
+            worker = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL))
+            stack.callback(worker.terminate)
+            workers.append(worker)
+
+        def refuse_ended_workers() -> None:
+            if any(worker.poll() is not None for worker in workers):
+                sys.exit("a worker has ended")
+
+        while count_consumers(subscription) < WORKERS:
+            refuse_ended_workers()
+            time.sleep(0.1)
+        yield
+        refuse_ended_workers()
+
+
+def count_consumers(subscription: list[str]) -> int:
+    """Gives 0 until the subscription exists."""
+    stats = subprocess.run(["s3mq", "stats", "--json", *subscription], capture_output=True, check=False)
+    return int(json.loads(stats.stdout)["consumers"]) if stats.returncode == 0 else 0
+
+
 def shell(script: str) -> int:
     return subprocess.run(["bash", "-ec", script], stdout=subprocess.DEVNULL, check=False).returncode
 
@@ -75,15 +115,14 @@ def wait_for_gaps(queue: str, producer: subprocess.Popen[str]) -> None:
     sys.exit("the producer has ended")
 
 
-def check_recipe(address: str) -> None:
-    path = f"backup-{uuid.uuid4()}"
+def check_recipe(path: str, address: str) -> None:
     bucket = f"store/{os.environ['MINIO_S3_BUCKET']}"
     printed = [code for code in blocks(ROOT / "docs/operating.md", "sh") if "mc mirror" in code]
     backup, proof = (code.replace("ALIAS/BUCKET", bucket).replace("events", path) for code in printed)
     if shell(f"echo first | s3mq send --lake-path {path}; s3mq receive --lake-path {path} --subscription billing"):
         sys.exit("the queue can't be created")
 
-    with running_producer(path, address) as producer:
+    with running_producer(path, address) as producer, running_workers(path):
         wait_for_gaps(f"{bucket}/{path}", producer)
         if shell(backup + proof):
             sys.exit("the manual's backup fails")
@@ -108,9 +147,10 @@ def main() -> None:
 
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
-        with faulty_proxy() as address:
+        path = f"backup-{uuid.uuid4()}"
+        with faulty_proxy(path) as address:
             os.environ.update({"MC_CONFIG_DIR": f"{directory}/mc", "MC_HOST_store": f"http://{keys}@{address}"})
-            check_recipe(address)
+            check_recipe(path, address)
 
 
 if __name__ == "__main__":
