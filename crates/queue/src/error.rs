@@ -179,8 +179,8 @@ pub(crate) enum CoreError {
         generation: u64,
         holder: String,
     },
-    #[error("an object is at {0} that s3mq didn't write")]
-    LeaseForeign(Path),
+    #[error("{}", content.describe(key))]
+    LeaseForeign { key: Path, content: NoRecord },
     #[error("the lease {0} has ended")]
     LeaseEnded(Path),
     #[error(
@@ -237,6 +237,30 @@ pub(crate) enum CoreError {
 impl From<JoinError> for CoreError {
     fn from(error: JoinError) -> Self {
         Self::TaskEnded(error.to_string())
+    }
+}
+
+/// What the key of a lease holds, if that is no record which this release can read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum NoRecord {
+    /// The beginning of a record, such as a copy leaves if the record changes meanwhile.
+    Damaged { remedy: &'static str },
+    /// Another program's object, or a record of a later release. It may be in use, so no error
+    /// advises deleting it without a look.
+    Unknown,
+}
+
+impl NoRecord {
+    fn describe(self, key: &Path) -> String {
+        match self {
+            Self::Damaged { remedy } => format!("{key}: {}", Self::damage(remedy)),
+            Self::Unknown => format!("an object is at {key} that s3mq didn't write"),
+        }
+    }
+
+    /// What an error says of a damaged object, after its key.
+    pub(crate) fn damage(remedy: &str) -> String {
+        format!("this object is damaged; {remedy}")
     }
 }
 
@@ -367,7 +391,7 @@ impl CoreError {
             self,
             Self::LeaseHeld { .. }
                 | Self::Superseded { .. }
-                | Self::LeaseForeign(_)
+                | Self::LeaseForeign { .. }
                 | Self::LeaseEnded(_)
                 | Self::NoConditions(_)
                 | Self::LeaseStore { .. }

@@ -5,7 +5,7 @@
 
 use object_store::path::Path;
 
-use crate::error::{CoreError, Foreign, Obstacle};
+use crate::error::{CoreError, Foreign, NoRecord, Obstacle};
 use crate::queue::Error;
 use crate::storage::{Cause, StoreError};
 use crate::subscription_spec::{SubscriptionName, SubscriptionType};
@@ -135,7 +135,10 @@ fn lease_and_subscription_errors(subscription: &SubscriptionName) -> Vec<CoreErr
             generation: 1,
             holder: holder(),
         },
-        LeaseForeign(key()),
+        LeaseForeign {
+            key: key(),
+            content: NoRecord::Damaged { remedy: "mend it" },
+        },
         LeaseEnded(key()),
         NoConditions(key()),
         LeaseStore {

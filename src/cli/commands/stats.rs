@@ -15,7 +15,7 @@ use crate::process::signals;
 use crate::terminal::console::{eprint_warning, print_json, print_verbatim};
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
-use s3mq_queue::{ErrorKind, Position, Queue, SubscriptionName, SubscriptionStats};
+use s3mq_queue::{Error, ErrorKind, Position, Queue, SubscriptionName, SubscriptionStats};
 
 /// Show the backlog and the consumers of each subscription of a queue
 ///
@@ -64,22 +64,31 @@ async fn show(args: Args) -> Result<Exit, Failure> {
             None => queue.subscriptions().await?,
         };
         let mut all_stats = Vec::new();
+        let mut first_error = None;
         for name in names {
             let monitor = match monitors.entry(name.clone()) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(new) => new.insert(queue.monitor(&name)?),
             };
-            all_stats.push(monitor.stats().await?);
+            match monitor.stats().await {
+                Ok(stats) => all_stats.push(stats),
+                Err(error) if is_of_the_store(&error) => return Err(error.into()),
+                Err(error) if first_error.is_none() => first_error = Some(error),
+                Err(error) => eprint_warning(&Failure::from(error).message),
+            }
         }
 
         if args.json {
             for stats in &all_stats {
                 print_json(stats);
             }
-        } else if all_stats.is_empty() {
-            print_verbatim(&format!("{} has no subscriptions", queue.url()));
-        } else {
+        } else if !all_stats.is_empty() {
             print_table(&all_stats);
+        } else if first_error.is_none() {
+            print_verbatim(&format!("{} has no subscriptions", queue.url()));
+        }
+        if let Some(error) = first_error {
+            return Err(error.into());
         }
 
         if !args.watch {
@@ -90,6 +99,14 @@ async fn show(args: Args) -> Result<Exit, Failure> {
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
+}
+
+/// Whether the next subscription would fail in the same way, perhaps after the same timeout.
+fn is_of_the_store(error: &Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::Unavailable | ErrorKind::Credentials
+    )
 }
 
 /// Describes the queue. A failure is only a warning, since the subscriptions are shown already.

@@ -29,12 +29,12 @@ use std::time::Duration;
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_seam::random;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::error::CoreError;
+use crate::error::{CoreError, NoRecord};
 use crate::storage::{Hedge, Store, StoreError};
 
 pub(super) use cancelled::ReleaseGuard;
@@ -54,6 +54,11 @@ const MAX_TRIES: u32 = 5;
 
 /// The name that error messages give as the new holder, if a lease's object was deleted.
 const DELETER: &str = "a process that deleted it";
+
+/// How each stored [`Record`] begins.
+const RECORD_START: &[u8] = br#"{"generation":"#;
+/// What to do about a damaged object whose state can be done without.
+const DELETE_IT: &str = "delete it, which loses no message";
 
 /// State that the holder saves in the lease's object.
 pub(super) trait LeaseState:
@@ -143,7 +148,16 @@ impl<T: Clone> WriteOutcome<T> {
 pub(super) struct LeaseObject<T> {
     store: Store,
     key: Path,
+    /// What the user should do if the object is damaged.
+    remedy: &'static str,
     state: PhantomData<fn() -> T>,
+}
+
+/// Whether these bytes begin like a record, but aren't whole JSON. The record of a later release is
+/// whole JSON, so it never counts as damaged.
+fn is_damaged_record(bytes: &[u8]) -> bool {
+    let begins_like_record = bytes.starts_with(RECORD_START) || RECORD_START.starts_with(bytes);
+    begins_like_record && serde_json::from_slice::<IgnoredAny>(bytes).is_err()
 }
 
 /// Whether the condition of a PUT didn't hold: another writer was first, or an earlier PUT of ours
@@ -160,8 +174,14 @@ impl<T: LeaseState> LeaseObject<T> {
         Self {
             store: store.clone(),
             key,
+            remedy: DELETE_IT,
             state: PhantomData,
         }
+    }
+
+    /// Sets the advice for a damaged object, where deleting the object isn't enough.
+    pub(super) fn with_remedy(self, remedy: &'static str) -> Self {
+        Self { remedy, ..self }
     }
 
     /// Reads the record and its version. A 404 may be wrong, so this returns `None` only after two
@@ -228,7 +248,22 @@ impl<T: LeaseState> LeaseObject<T> {
         let bytes = object.bytes().await.map_err(|error| self.failed(&error))?;
         match serde_json::from_slice(&bytes) {
             Ok(record) => Ok(Some((record, Version { tag, age }))),
-            Err(_) => Err(CoreError::LeaseForeign(self.key.clone())),
+            Err(_) => Err(self.no_record(&bytes)),
+        }
+    }
+
+    /// The error for an object that holds these bytes instead of a record.
+    fn no_record(&self, bytes: &[u8]) -> CoreError {
+        let content = if is_damaged_record(bytes) {
+            NoRecord::Damaged {
+                remedy: self.remedy,
+            }
+        } else {
+            NoRecord::Unknown
+        };
+        CoreError::LeaseForeign {
+            key: self.key.clone(),
+            content,
         }
     }
 

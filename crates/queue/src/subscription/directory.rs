@@ -31,11 +31,16 @@ const REGISTRATION: Uuid = Uuid::nil();
 /// The member id of the change marker.
 const CHANGE_MARKER: Uuid = Uuid::max();
 
+/// What to do about a damaged `cursor.json`. Without that object, the subscription doesn't exist.
+/// So retention would not keep its backlog, and a consumer with a later start would skip it.
+const DAMAGED_CURSOR: &str = "stop retention and the subscription's consumers, delete the object, \
+    and subscribe again from `earliest` with the same type, which repeats acknowledged messages";
+
 pub(super) fn cursor_object(
     lake: &Lake,
     name: &SubscriptionName,
 ) -> LeaseObject<SubscriptionState> {
-    LeaseObject::new(lake.store(), name.object_key(lake, CURSOR))
+    LeaseObject::new(lake.store(), name.object_key(lake, CURSOR)).with_remedy(DAMAGED_CURSOR)
 }
 
 pub(super) fn member_object(
@@ -112,7 +117,7 @@ pub(crate) fn list_subscriptions(
             let exists = match cursor_object(lake, &name).read().await {
                 Ok(Some((cursor, _))) => !cursor.state.is_deleted,
                 Ok(None) => false,
-                Err(CoreError::LeaseForeign(_)) => true,
+                Err(CoreError::LeaseForeign { .. }) => true,
                 Err(error) => return Err(error),
             };
             if exists {

@@ -10,7 +10,7 @@ use object_store::path::Path;
 
 use super::key_forms::{BENCH_LOCK, Form, form_of};
 use super::objects;
-use crate::error::{CoreError, Obstacle};
+use crate::error::{CoreError, NoRecord, Obstacle};
 use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::storage::StoreError;
@@ -40,7 +40,10 @@ fn cannot_lock(lake: &Lake, lock: &Path, error: CoreError) -> CoreError {
             let advice = Obstacle::LockHeld.with_remedy(words);
             format!("cannot lock {prefix} (held by {holder}): {advice}")
         }
-        CoreError::LeaseForeign(_) => {
+        CoreError::LeaseForeign {
+            content: NoRecord::Unknown,
+            ..
+        } => {
             let advice = Obstacle::LockUnusable.with_remedy(words);
             format!("cannot lock {prefix}: {error}; {advice}")
         }

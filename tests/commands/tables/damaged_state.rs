@@ -1,0 +1,42 @@
+//! Objects below `_s3mq/` that a copy has cut, and the remedies that their errors give.
+
+use object_store::path::Path;
+use serde_json::Value;
+
+use crate::support::common::TestStore;
+use crate::support::common::objects::put_bytes;
+use crate::support::harness::Finished;
+use crate::support::messages::LONG_LEASE;
+use crate::support::tables::s3mq_on;
+
+/// Receives the messages of the shared subscription with this name.
+fn receive(store: &TestStore, name: &str) -> Finished {
+    let options = format!("--subscription {name} --subscription-type shared {LONG_LEASE}");
+    s3mq_on(store, &format!("receive --lake-path t {options}")).run()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cut_cursor_hides_no_other_subscription_and_its_remedy_loses_nothing() {
+    let store = &TestStore::embedded().await;
+    let send = s3mq_on(store, "send --lake-path t").stdin_of("a\n");
+    send.run().exits(0);
+    for name in ["billing", "mail"] {
+        receive(store, name).exits(0);
+    }
+    let key = Path::from("t/_s3mq/subscriptions/billing/cursor.json");
+    let whole = store.get(&key).await;
+    put_bytes(store, &key, whole.slice(..whole.len() - 1)).await;
+
+    let stats = s3mq_on(store, "stats --lake-path t --json").run();
+    let shown: Value = serde_json::from_str(&stats.stdout).unwrap();
+    assert_eq!(shown["name"], "mail");
+    let cut = receive(store, "billing");
+
+    // A later release may write such a record, so nobody must be told to delete it.
+    put_bytes(store, &key, r#"{"generation":"new"}"#).await;
+    let unknown = receive(store, "billing");
+    snapshot!([stats.exits(1).errors(), cut.failure(1), unknown.failure(1)]);
+
+    store.delete(&key).await;
+    assert_eq!(receive(store, "billing").exits(0).stdout, "a\n");
+}
