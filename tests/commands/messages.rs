@@ -444,6 +444,13 @@ fn a_consumer_takes_sent_messages_for_no_loss() {
 }
 
 #[test]
+fn keys_for_a_queue_without_keys_get_advice_for_send() {
+    let store = Store::start();
+    send(&store, "", "a\n").exits(0);
+    snapshot!([send(&store, "-K :", "k:b\n").failure(1)]);
+}
+
+#[test]
 fn lines_with_keys_are_not_taken_for_csv() {
     let store = Store::start();
     send(&store, "-K ,", "ann,paid\nbob,\"oops\n").exits(0);
