@@ -1,5 +1,109 @@
-//! Detects CSV rows with a line break in a quoted field. Each line is sent as a message, which
-//! would cut such a row in two.
+//! Finds where the rows of CSV end, and guesses whether a line is only a part of a row.
+//!
+//! The quotes are those of RFC 4180, and a quote in the middle of a field is text. A CSV parser
+//! isn't used, because it needs the delimiter in advance, and a title may come before the header.
+
+use memchr::memchr_iter;
+
+/// A set of the bytes that may separate fields: the comma, the semicolon and the tab.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Delimiters(u8);
+
+impl Delimiters {
+    const NONE: Self = Self(0);
+    pub(super) const ALL: Self = Self(0b111);
+
+    /// The set with only this byte, which is empty if the byte is no delimiter.
+    fn of(byte: u8) -> Self {
+        match byte {
+            b',' => Self(0b001),
+            b';' => Self(0b010),
+            b'\t' => Self(0b100),
+            _ => Self::NONE,
+        }
+    }
+
+    fn contains(self, byte: u8) -> bool {
+        self.0 & Self::of(byte).0 != 0
+    }
+}
+
+/// Follows the quotes of one row, which may arrive in pieces.
+#[derive(Debug)]
+pub(super) struct RowScan {
+    /// The bytes after which a quote opens a field.
+    delimiters: Delimiters,
+    /// The delimiters that the row has outside its quotes.
+    seen: Delimiters,
+    pub(super) is_quoted: bool,
+    quote_may_open: bool,
+    previous_byte: u8,
+    /// How many line breaks the row has within its quotes.
+    pub(super) line_breaks: u64,
+    /// How many of those line breaks come before the latest quoted field.
+    pub(super) line_breaks_before_quote: u64,
+}
+
+impl RowScan {
+    pub(super) fn new(delimiters: Delimiters) -> Self {
+        Self {
+            delimiters,
+            seen: Delimiters::NONE,
+            is_quoted: false,
+            quote_may_open: true,
+            previous_byte: 0,
+            line_breaks: 0,
+            line_breaks_before_quote: 0,
+        }
+    }
+
+    /// Reads the next piece of the row. Returns the offset of the CR or LF that ends the row, if
+    /// the piece has it.
+    pub(super) fn find_end(&mut self, piece: &[u8]) -> Option<usize> {
+        for (offset, &byte) in piece.iter().enumerate() {
+            if !self.is_quoted && matches!(byte, b'\r' | b'\n') {
+                return Some(offset);
+            }
+            self.push(byte);
+        }
+        None
+    }
+
+    #[inline]
+    fn push(&mut self, byte: u8) {
+        if self.is_quoted {
+            if byte == b'"' {
+                // An escaped quote (`""`) is handled as a closing quote and an opening quote.
+                self.is_quoted = false;
+                self.quote_may_open = true;
+            } else if byte == b'\r' || (byte == b'\n' && self.previous_byte != b'\r') {
+                self.line_breaks += 1;
+            }
+        } else if byte == b'"' && self.quote_may_open {
+            self.is_quoted = true;
+            if self.previous_byte != b'"' {
+                self.line_breaks_before_quote = self.line_breaks;
+            }
+        } else {
+            self.seen.0 |= Delimiters::of(byte).0;
+            self.quote_may_open = self.delimiters.contains(byte);
+        }
+        self.previous_byte = byte;
+    }
+
+    /// The delimiters for the next row. A table has its delimiter in every row, so only those stay
+    /// that this row has too. If none stays, the earlier rows were no part of the table.
+    pub(super) fn next_delimiters(&self) -> Delimiters {
+        let shared = Delimiters(self.delimiters.0 & self.seen.0);
+        if shared != Delimiters::NONE {
+            shared
+        } else if self.seen != Delimiters::NONE {
+            self.seen
+        } else {
+            Delimiters::ALL
+        }
+    }
+}
 
 /// Returns the delimiter if the line looks like a CSV header, that is, if it consists of two or
 /// more column names.
@@ -21,23 +125,53 @@ fn is_column_name(field: &[u8]) -> bool {
     name.first().is_some_and(is_letter) && name.iter().all(is_allowed)
 }
 
-/// Whether a row ends within a quoted field (RFC 4180). A quote in the middle of a field is text.
-pub(super) fn ends_within_quotes(row: &[u8], delimiter: u8) -> bool {
-    if !row.contains(&b'"') {
+/// Whether a line ends within a quoted field, given that it is CSV with this delimiter.
+pub(super) fn ends_within_quotes(line: &[u8], delimiter: u8) -> bool {
+    if !line.contains(&b'"') {
+        return false;
+    }
+    let mut scan = RowScan::new(Delimiters::of(delimiter));
+    for &byte in line {
+        scan.push(byte);
+    }
+    scan.is_quoted
+}
+
+/// What a pair of quotes encloses.
+#[derive(Clone, Copy, PartialEq)]
+enum Quoted {
+    /// A field of CSV, whose quote comes first in the line or follows a delimiter.
+    Field,
+    /// Other text, such as the value in `query="SELECT 1;"`.
+    Phrase,
+}
+
+/// Whether a line of unknown kind seems to end within a quoted field of CSV. Logs and JSON also
+/// have quotes after a comma or a semicolon, but those close a phrase.
+pub(super) fn seems_cut(line: &[u8]) -> bool {
+    if matches!(
+        line,
+        [b'{' | b'[', b'"', ..] | [b'[', b'{' | b'[', b'"', ..]
+    ) {
         return false;
     }
 
-    let mut is_quoted = false;
-    let mut quote_may_open = true;
-    for &byte in row {
-        let opens_or_closes = byte == b'"' && (is_quoted || quote_may_open);
-        if opens_or_closes {
-            is_quoted = !is_quoted;
+    let mut open = None;
+    let mut last_closed = None;
+    for offset in memchr_iter(b'"', line) {
+        let previous_byte = line[..offset].last().copied();
+        match (open, previous_byte) {
+            (Some(Quoted::Phrase), Some(b'\\')) => {}
+            (Some(_), _) => last_closed = open.take(),
+            (None, None) => open = Some(Quoted::Field),
+            (None, Some(byte)) if Delimiters::ALL.contains(byte) => open = Some(Quoted::Field),
+            (None, Some(b'"')) => open = last_closed,
+            // Such a quote opens nothing, as in `5" nail`.
+            (None, Some(byte)) if byte.is_ascii_alphanumeric() => last_closed = None,
+            (None, Some(_)) => open = Some(Quoted::Phrase),
         }
-        // An escaped quote (`""`) is handled as a closing quote followed by an opening quote.
-        quote_may_open = opens_or_closes || byte == delimiter;
     }
-    is_quoted
+    open == Some(Quoted::Field)
 }
 
 #[cfg(test)]
@@ -63,6 +197,32 @@ mod tests {
             ("\"\",", false),
         ] {
             assert_eq!(ends_within_quotes(row.as_bytes(), b','), is_open, "{row}");
+        }
+    }
+
+    #[test]
+    fn a_cut_row_is_told_from_a_line_of_a_log() {
+        for line in [
+            r#"0,1,"two"#,
+            r#""two"#,
+            r#"1;"a";"say ""hi"""#,
+            "1\t\"two",
+            r#"5" nail,"two"#,
+            r#"{7},"two"#,
+        ] {
+            assert!(seems_cut(line.as_bytes()), "{line}");
+        }
+        for line in [
+            r#"0,"a ""b"", c",1"#,
+            r#"level=info query="SELECT 1;""#,
+            r#"msg="say \"hi\" now;""#,
+            r#"::1 "GET /a, HTTP/1.1" 200 "-" "agent;""#,
+            r#"INFO {"a":"x,","b":"y,"}"#,
+            r#"["a","b\""]"#,
+            r#"{"a":1,"b"#,
+            r#"WARN unexpected "token"#,
+        ] {
+            assert!(!seems_cut(line.as_bytes()), "{line}");
         }
     }
 }

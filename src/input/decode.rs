@@ -5,7 +5,7 @@ use std::io::{self, Cursor, Read};
 
 use flate2::read::MultiGzDecoder;
 
-use super::{PayloadFormat, invalid};
+use super::{RecordFormat, invalid};
 
 #[derive(Clone, Copy)]
 enum Encoding {
@@ -82,8 +82,9 @@ const SIGNATURES: [(&[u8], Encoding); 17] = [
 /// order mark. Input with no known signature passes unchanged.
 pub(crate) fn decoded<'a>(
     source: impl Read + 'a,
-    format: PayloadFormat,
+    format: impl Into<RecordFormat>,
 ) -> io::Result<Box<dyn Read + 'a>> {
+    let expects_text = format.into() != RecordFormat::LengthPrefixed;
     let mut sniffed = sniff(Box::new(source))?;
     if let Some(Encoding::Gzip) = sniffed.encoding {
         let decompressed = Gzip(MultiGzDecoder::new(sniffed.source));
@@ -92,15 +93,13 @@ pub(crate) fn decoded<'a>(
 
     let Sniffed { encoding, source } = sniffed;
     match encoding {
-        None if format == PayloadFormat::Lines => refuse_unmarked_utf16(source),
+        None if expects_text => refuse_unmarked_utf16(source),
         None => Ok(source),
         Some(Encoding::Gzip) => Err(invalid(
             "it is compressed with gzip twice; decompress it first",
         )),
         Some(Encoding::Refused(what)) => Err(invalid(format!("it is {what}"))),
-        Some(_) if format != PayloadFormat::Lines => {
-            Err(invalid("it is text; use the format `lines`"))
-        }
+        Some(_) if !expects_text => Err(invalid("it is text; use the format `lines`")),
         Some(Encoding::Utf8) => Ok(source),
         Some(Encoding::Utf16(read_unit)) => Ok(Box::new(Utf16 {
             source,
@@ -239,7 +238,7 @@ mod tests {
 
     /// Reads a byte at a time, which cuts every character in two.
     fn text_of(file: &[u8]) -> io::Result<Vec<u8>> {
-        let mut source = decoded(file, PayloadFormat::Lines)?;
+        let mut source = decoded(file, RecordFormat::Lines)?;
         let mut text = Vec::new();
         while read_one_byte(&mut source, &mut text)? > 0 {}
         Ok(text)

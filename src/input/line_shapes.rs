@@ -1,9 +1,28 @@
 //! Heuristics that detect, from a single line, input that doesn't have one record per line, such as
 //! pretty-printed JSON, XML or binary data.
 
-/// Describes the problem if the first line shows that the input doesn't have one record per line.
-/// The text completes the sentence "line 1 ...".
-pub(super) fn first_line_problem(line: &[u8]) -> Option<&'static str> {
+/// A guess that a line is no whole record. The guess may be wrong, and then the other lines are
+/// fine. The text completes the sentence "line 7 ...".
+#[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
+pub(crate) enum Doubt {
+    #[error(
+        "ends within a quoted CSV field, so its row may be cut; write one record a line, or use \
+         `s3mq send --format csv`"
+    )]
+    CutRow,
+    #[error("looks like UTF-16 without a byte order mark; save it as UTF-8")]
+    Utf16,
+    #[error("is a Markdown code fence; remove it")]
+    CodeFence,
+    #[error("is not text; binary records need the format `length-prefixed`")]
+    Binary,
+    #[error("ends with CR alone; save it with LF or CRLF line endings")]
+    CarriageReturns,
+}
+
+/// Describes the problem if the first line begins JSON or XML of several lines. The text completes
+/// the sentence "line 1 ...".
+pub(super) fn document_problem(line: &[u8]) -> Option<&'static str> {
     match line.trim_ascii() {
         line @ [b'[', ..] if is_unfinished_json(line) => {
             Some("begins a JSON array; write one record a line, as `jq -c '.[]'` does")
@@ -14,13 +33,18 @@ pub(super) fn first_line_problem(line: &[u8]) -> Option<&'static str> {
         line if line.starts_with(b"<?xml") && line.ends_with(b"?>") => Some(
             "begins an XML document; write one record a line, or use the format `length-prefixed`",
         ),
+        _ => None,
+    }
+}
+
+/// The doubt about a first line that doesn't look like plain text.
+pub(super) fn first_line_doubt(line: &[u8]) -> Option<Doubt> {
+    match line.trim_ascii() {
         [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => {
-            Some("looks like UTF-16 without a byte order mark; save it as UTF-8")
+            Some(Doubt::Utf16)
         }
-        [b'`', b'`', b'`', ..] => Some("is a Markdown code fence; remove it"),
-        line if line.contains(&0) => {
-            Some("is not text; binary records need the format `length-prefixed`")
-        }
+        [b'`', b'`', b'`', ..] => Some(Doubt::CodeFence),
+        line if line.contains(&0) => Some(Doubt::Binary),
         _ => None,
     }
 }

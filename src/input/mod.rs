@@ -15,9 +15,10 @@ use std::path::Path;
 
 pub(crate) use decode::decoded;
 pub(crate) use json::as_json_lines;
+pub(crate) use line_shapes::Doubt;
 pub(crate) use rereadable::Rereadable;
 pub use split::PayloadFormat;
-pub(crate) use split::Splitter;
+pub(crate) use split::{RecordFormat, Splitter};
 
 /// The maximum size of a message. A message is stored in a single data file, and both the producer
 /// and the consumer hold several copies of that file in memory.

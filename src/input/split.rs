@@ -7,8 +7,11 @@ use memchr::memchr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::line_shapes::{begins_longer_record, first_line_problem, may_be_cut_object};
-use super::{csv, invalid};
+use super::csv::{self, Delimiters, RowScan};
+use super::invalid;
+use super::line_shapes::{
+    Doubt, begins_longer_record, document_problem, first_line_doubt, may_be_cut_object,
+};
 
 /// How records are delimited.
 #[derive(
@@ -24,6 +27,28 @@ pub enum PayloadFormat {
     LengthPrefixed,
 }
 
+/// How the records of `send` are delimited. [`PayloadFormat`] is released, and can't gain `Csv`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum RecordFormat {
+    /// One record per line, without its LF or CRLF; blank lines are skipped
+    Lines,
+    /// One record per row of CSV, with commas, semicolons or tabs; a quoted field may have line
+    /// breaks, and the header is a record too
+    Csv,
+    /// Binary records, each preceded by its length in four bytes, big-endian
+    #[value(alias = "length_prefixed")]
+    LengthPrefixed,
+}
+
+impl From<PayloadFormat> for RecordFormat {
+    fn from(format: PayloadFormat) -> Self {
+        match format {
+            PayloadFormat::Lines => Self::Lines,
+            PayloadFormat::LengthPrefixed => Self::LengthPrefixed,
+        }
+    }
+}
+
 const LENGTH_BYTES: usize = size_of::<u32>();
 const PREFIX_HINT: &str = "does each record begin with its length in four bytes, big-endian?";
 
@@ -37,41 +62,56 @@ enum FollowedBy {
 /// Splits a stream that arrives in chunks of any size. It buffers at most one chunk and one record.
 #[derive(Debug)]
 pub(crate) struct Splitter {
-    format: PayloadFormat,
+    format: RecordFormat,
     max_bytes: usize,
     /// The beginning of a record whose end hasn't come yet.
     pending: Vec<u8>,
     /// The number of records that have been split off so far.
     records: u64,
     blank_lines: u64,
-    /// For each blank line of the latest chunk, the number of records before it. Line numbers are
-    /// computed from this.
-    recent_blanks: Vec<u64>,
-    /// Whether the kind of input is known. It is detected from the first line that isn't a comment.
+    /// The number of the line at which the next record begins. Binary records count as lines.
+    next_number: u64,
+    /// The number of each record of the latest chunk.
+    recent_numbers: Vec<u64>,
+    /// Whether the kind of input is known. It is detected from the first line that is neither a
+    /// comment nor in doubt.
     is_recognized: bool,
-    /// The delimiter, if the first line that isn't a comment was a CSV header.
-    csv_delimiter: Option<u8>,
+    /// The delimiter, if that line was a CSV header.
+    header_delimiter: Option<u8>,
     may_be_csv: bool,
     allows_cut_first_line: bool,
     /// The number of the first line that seemed to begin a multi-line record.
     first_fragment: Option<u64>,
+    /// The number of the first record that seemed to be a cut CSV row, but wasn't put in doubt.
+    first_cut_row: Option<u64>,
+    /// The delimiters that the next row of CSV may have.
+    delimiters: Delimiters,
+    /// The scan of `pending`, if that is a row of CSV.
+    pending_row: RowScan,
+    /// Whether the last row of CSV has ended with a CR, whose LF may still come.
+    follows_cr: bool,
 }
 
 impl Splitter {
     /// A splitter for records of at most `max_bytes`.
-    pub(crate) fn new(format: PayloadFormat, max_bytes: usize) -> Self {
+    pub(crate) fn new(format: impl Into<RecordFormat>, max_bytes: usize) -> Self {
         Self {
-            format,
+            format: format.into(),
             max_bytes,
             pending: Vec::new(),
             records: 0,
             blank_lines: 0,
-            recent_blanks: Vec::new(),
+            next_number: 1,
+            recent_numbers: Vec::new(),
             is_recognized: false,
-            csv_delimiter: None,
+            header_delimiter: None,
             may_be_csv: true,
             allows_cut_first_line: false,
             first_fragment: None,
+            first_cut_row: None,
+            delimiters: Delimiters::ALL,
+            pending_row: RowScan::new(Delimiters::ALL),
+            follows_cr: false,
         }
     }
 
@@ -86,28 +126,27 @@ impl Splitter {
         self.blank_lines
     }
 
-    /// Describes the position of a record of the latest chunk, such as "line 7". The record is
-    /// identified by counting backwards: `records_after` is 0 for the latest record.
-    pub(crate) fn place(&self, records_after: usize) -> String {
-        format!("{} {}", self.record_noun(), self.number(records_after))
+    /// How many records were split off.
+    pub(crate) fn records(&self) -> u64 {
+        self.records
+    }
+
+    /// Describes the position of the latest chunk's record with this index, such as "line 7".
+    pub(crate) fn place(&self, index: usize) -> String {
+        format!("{} {}", self.record_noun(), self.number(index))
     }
 
     /// The line or record number that [`Self::place`] shows. It counts from 1, and includes blank
     /// lines.
-    pub(crate) fn number(&self, records_after: usize) -> u64 {
-        let record_number = self.records - records_after as u64;
-        let first_blank_after = self
-            .recent_blanks
-            .partition_point(|records_before| *records_before < record_number);
-        let blanks_after = self.recent_blanks.len() - first_blank_after;
-        record_number + self.blank_lines - blanks_after as u64
+    pub(crate) fn number(&self, index: usize) -> u64 {
+        self.recent_numbers[index]
     }
 
     /// The word for a record of this format in error messages.
     fn record_noun(&self) -> &'static str {
         match self.format {
-            PayloadFormat::Lines => "line",
-            PayloadFormat::LengthPrefixed => "record",
+            RecordFormat::Lines | RecordFormat::Csv => "line",
+            RecordFormat::LengthPrefixed => "record",
         }
     }
 
@@ -123,24 +162,29 @@ impl Splitter {
     }
 
     /// Calls `take` with each record that ends in `chunk`. An empty chunk marks the end of the
-    /// stream. An error message from `take` must complete the sentence "line 7 ...".
+    /// stream. An error message from `take` must complete the sentence "line 7 ...". A line that is
+    /// in doubt is an error too.
     pub(crate) fn feed(
         &mut self,
         chunk: &[u8],
-        take: impl FnMut(&[u8]) -> Result<(), String>,
+        mut take: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> io::Result<()> {
-        self.feed_borrowed(chunk, &mut Vec::new(), take)
+        self.feed_borrowed(chunk, &mut Vec::new(), |record, doubt| match doubt {
+            Some(doubt) => Err(doubt.to_string()),
+            None => take(record),
+        })
     }
 
     /// Like [`Self::feed`], for a caller that keeps the records. They are parts of `chunk`, except
-    /// that a record which began in an earlier chunk is put into `joined`.
+    /// that a record which began in an earlier chunk is put into `joined`. The caller also decides
+    /// what becomes of a line that is in doubt.
     pub(crate) fn feed_borrowed<'a>(
         &mut self,
         chunk: &'a [u8],
         joined: &'a mut Vec<u8>,
-        mut take: impl FnMut(&'a [u8]) -> Result<(), String>,
+        mut take: impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
     ) -> io::Result<()> {
-        self.recent_blanks.clear();
+        self.recent_numbers.clear();
         let end = self.end_of_pending(chunk);
         let (head, rest) = chunk.split_at(end.unwrap_or(chunk.len()));
         let mut record = std::mem::take(&mut self.pending);
@@ -162,18 +206,21 @@ impl Splitter {
     }
 
     /// How many bytes of `chunk` belong to the pending record; `None` if it goes on after the chunk.
-    fn end_of_pending(&self, chunk: &[u8]) -> Option<usize> {
+    fn end_of_pending(&mut self, chunk: &[u8]) -> Option<usize> {
         if self.pending.is_empty() || chunk.is_empty() {
             return Some(0);
         }
-        if self.format == PayloadFormat::Lines {
-            return Some(memchr(b'\n', chunk)? + 1);
+        match self.format {
+            RecordFormat::Lines => Some(memchr(b'\n', chunk)? + 1),
+            RecordFormat::Csv => Some(self.pending_row.find_end(chunk)? + 1),
+            RecordFormat::LengthPrefixed => {
+                let record = self.pending.iter().chain(chunk);
+                let prefix: Vec<u8> = record.copied().take(LENGTH_BYTES).collect();
+                let length = u32::from_be_bytes(prefix.try_into().ok()?) as usize;
+                let missing = LENGTH_BYTES + length - self.pending.len();
+                (missing <= chunk.len()).then_some(missing)
+            }
         }
-        let record = self.pending.iter().chain(chunk);
-        let prefix: Vec<u8> = record.copied().take(LENGTH_BYTES).collect();
-        let length = u32::from_be_bytes(prefix.try_into().ok()?) as usize;
-        let missing = LENGTH_BYTES + length - self.pending.len();
-        (missing <= chunk.len()).then_some(missing)
     }
 
     /// Passes each complete record of `buffer` to `take`, and returns the number of bytes consumed.
@@ -182,26 +229,45 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
     ) -> io::Result<usize> {
         let result = match self.format {
-            PayloadFormat::Lines => self.take_lines(buffer, followed_by, take),
-            PayloadFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
+            RecordFormat::Lines => self.take_lines(buffer, followed_by, take),
+            RecordFormat::Csv => self.take_rows(buffer, followed_by, take),
+            RecordFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
         };
         result.map_err(|problem| self.error_in_next_record(&problem))
     }
 
     /// Completes `problem` to a sentence about the first record that hasn't been split off.
     fn error_in_next_record(&self, problem: &str) -> io::Error {
-        let number = self.records + self.blank_lines + 1;
+        let number = self.next_number;
         invalid(format!("{} {number} {problem}", self.record_noun()))
     }
 
+    /// Counts a record of one line that was split off.
+    #[inline]
+    fn count_record(&mut self) {
+        self.recent_numbers.push(self.next_number);
+        self.next_number += 1;
+        self.records += 1;
+    }
+
+    fn count_blank_line(&mut self) {
+        self.next_number += 1;
+        self.blank_lines += 1;
+    }
+
     /// Refuses the beginning of a record if it shows that the record is too long.
-    fn check_unfinished(&self, beginning: &[u8]) -> Result<(), String> {
+    fn check_unfinished(&mut self, beginning: &[u8]) -> Result<(), String> {
         match self.format {
-            PayloadFormat::Lines => self.check_line_length(without_line_ending(beginning))?,
-            PayloadFormat::LengthPrefixed => {
+            RecordFormat::Lines => self.check_line_length(without_line_ending(beginning))?,
+            RecordFormat::Csv => {
+                if beginning.len() > self.max_bytes {
+                    return Err(self.refuse_long_row(beginning));
+                }
+            }
+            RecordFormat::LengthPrefixed => {
                 if let Some(prefix) = beginning.first_chunk() {
                     self.checked_length(prefix)?;
                 }
@@ -240,7 +306,7 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut start = 0;
         while start < buffer.len() {
@@ -257,66 +323,179 @@ impl Splitter {
             }
 
             if line.iter().all(u8::is_ascii_whitespace) {
-                self.blank_lines += 1;
-                self.recent_blanks.push(self.records);
+                self.count_blank_line();
             } else {
-                if !self.is_recognized {
-                    self.recognize_input(line, has_line_feed)?;
+                let doubt = self.doubt_about_line(line, has_line_feed)?;
+                take(line, doubt)?;
+                if doubt.is_none() {
+                    self.warn_of_fragment(line);
+                    self.warn_of_cut_row(line);
                 }
-                self.check_csv_quotes(line)?;
-                take(line)?;
-                self.records += 1;
-                if self.first_fragment.is_none() && begins_longer_record(line) {
-                    self.warn_of_fragment();
-                }
+                self.count_record();
             }
             start = end;
         }
         Ok(start)
     }
 
-    /// Detects the kind of input from its first line, and refuses input that doesn't have one
-    /// record per line. If the line is a comment, the next line is checked in the same way.
-    fn recognize_input(&mut self, line: &[u8], has_line_feed: bool) -> Result<(), &'static str> {
-        if self.allows_cut_first_line && may_be_cut_object(line) {
-            self.is_recognized = true;
-            return Ok(());
-        }
-        if let Some(problem) = first_line_problem(line) {
-            return Err(problem);
-        }
-        if !has_line_feed && line.trim_ascii().contains(&b'\r') {
-            return Err("ends with CR alone; save it with LF or CRLF line endings");
-        }
-
-        self.is_recognized = !line.starts_with(b"//");
-        if self.may_be_csv {
-            self.csv_delimiter = csv::delimiter_of_header(line);
-        }
-        Ok(())
-    }
-
-    /// Refuses a CSV row that goes on in the next line.
+    /// Guesses whether a line is no whole record. Fails if the input begins as a document.
     #[inline]
-    fn check_csv_quotes(&self, line: &[u8]) -> Result<(), &'static str> {
-        if let Some(delimiter) = self.csv_delimiter
+    fn doubt_about_line(
+        &mut self,
+        line: &[u8],
+        has_line_feed: bool,
+    ) -> Result<Option<Doubt>, &'static str> {
+        if !self.is_recognized {
+            return self.recognize_input(line, has_line_feed);
+        }
+        if let Some(delimiter) = self.header_delimiter
             && csv::ends_within_quotes(line, delimiter)
         {
-            return Err(
-                "ends within a quoted CSV field; write one record a line, as JSON for example",
-            );
+            return Ok(Some(Doubt::CutRow));
         }
-        Ok(())
+        Ok(None)
     }
 
-    /// Warns that the latest line seems to be the beginning of a multi-line record.
-    fn warn_of_fragment(&mut self) {
-        let number = self.records + self.blank_lines;
+    /// Detects the kind of input from its first record, and refuses JSON or XML of several lines.
+    /// If the record is a comment or in doubt, the next one is checked in the same way.
+    fn recognize_input(
+        &mut self,
+        record: &[u8],
+        has_line_ending: bool,
+    ) -> Result<Option<Doubt>, &'static str> {
+        if self.allows_cut_first_line && may_be_cut_object(record) {
+            self.is_recognized = true;
+            return Ok(None);
+        }
+        if let Some(problem) = document_problem(record) {
+            return Err(problem);
+        }
+        if let Some(doubt) = first_line_doubt(record) {
+            return Ok(Some(doubt));
+        }
+        if !has_line_ending && record.trim_ascii().contains(&b'\r') {
+            return Ok(Some(Doubt::CarriageReturns));
+        }
+
+        self.is_recognized = !record.starts_with(b"//");
+        if self.may_be_csv {
+            self.header_delimiter = csv::delimiter_of_header(record);
+        }
+        Ok(None)
+    }
+
+    /// Warns of the first line that seems to be the beginning of a multi-line record.
+    #[inline]
+    fn warn_of_fragment(&mut self, line: &[u8]) {
+        if self.first_fragment.is_some() || !begins_longer_record(line) {
+            return;
+        }
+        let number = self.next_number;
         self.first_fragment = Some(number);
         tracing::warn!(
             "line {number} seems to begin a record of several lines, but each line is a message; \
              write one record a line"
         );
+    }
+
+    /// Warns of the first record that seems to be only the beginning of a CSV row.
+    #[inline]
+    fn warn_of_cut_row(&mut self, record: &[u8]) {
+        if self.first_cut_row.is_some() || !csv::seems_cut(record) {
+            return;
+        }
+        let number = self.next_number;
+        self.first_cut_row = Some(number);
+        if self.format == RecordFormat::Csv {
+            tracing::warn!(
+                "line {number} has an open quote after another delimiter than that of the rows \
+                 before, so the quote is taken as text; if it opens a field, remove the lines \
+                 above the header"
+            );
+        } else {
+            tracing::warn!("line {number} {}", Doubt::CutRow);
+        }
+    }
+
+    /// Passes each complete CSV row of `buffer` to `take`, and returns the number of bytes
+    /// consumed.
+    fn take_rows<'a>(
+        &mut self,
+        buffer: &'a [u8],
+        followed_by: FollowedBy,
+        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+    ) -> Result<usize, String> {
+        let mut rest = buffer;
+        while let Some((&first_byte, after_first_byte)) = rest.split_first() {
+            let follows_cr = std::mem::take(&mut self.follows_cr);
+            if follows_cr && first_byte == b'\n' {
+                rest = after_first_byte;
+                continue;
+            }
+
+            let mut scan = RowScan::new(self.delimiters);
+            let end = scan.find_end(rest);
+            let (row, after_row) = rest.split_at(end.unwrap_or(rest.len()));
+            if row.len() > self.max_bytes {
+                return Err(self.refuse_long_row(row));
+            }
+            if end.is_none() && followed_by == FollowedBy::MoreInput {
+                self.pending_row = scan;
+                break;
+            }
+            if scan.is_quoted {
+                return Err(self.refuse_open_quote(&scan, "that never closes"));
+            }
+
+            self.take_row(row, &scan, take)?;
+            self.follows_cr = after_row.starts_with(b"\r");
+            rest = after_row.get(1..).unwrap_or_default();
+        }
+        Ok(buffer.len() - rest.len())
+    }
+
+    /// Passes a whole row to `take`, unless it is empty. Spaces or tabs alone are a row.
+    fn take_row<'a>(
+        &mut self,
+        row: &'a [u8],
+        scan: &RowScan,
+        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+    ) -> Result<(), String> {
+        if row.is_empty() {
+            self.count_blank_line();
+            return Ok(());
+        }
+        let mut doubt = None;
+        if !self.is_recognized {
+            // A CR within a row is quoted, so it is no sign of CR as the line ending.
+            let has_line_ending = true;
+            doubt = self.recognize_input(row, has_line_ending)?;
+        }
+        take(row, doubt)?;
+        self.warn_of_cut_row(row);
+        self.count_record();
+        self.next_number += scan.line_breaks;
+        self.delimiters = scan.next_delimiters();
+        Ok(())
+    }
+
+    /// The problem of a row that is too long for a message. Only the bytes up to the limit count,
+    /// so that the size of the chunks changes nothing.
+    fn refuse_long_row(&mut self, row: &[u8]) -> String {
+        let max_bytes = self.max_bytes;
+        let mut scan = RowScan::new(self.delimiters);
+        scan.find_end(&row[..=max_bytes]);
+        if scan.is_quoted {
+            let how = format!("that doesn't close within the {max_bytes} bytes of a message");
+            return self.refuse_open_quote(&scan, &how);
+        }
+        format!("begins a row that is longer than a message may be, {max_bytes} bytes")
+    }
+
+    /// The problem of a quote that stays open. Moves on to the quote's line, which the error names.
+    fn refuse_open_quote(&mut self, scan: &RowScan, how: &str) -> String {
+        self.next_number += scan.line_breaks_before_quote;
+        format!("has a quote {how}; close it, and write a quote within a field as \"\"")
     }
 
     /// Passes each complete length-prefixed record of `buffer` to `take`, and returns the number of
@@ -325,7 +504,7 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut rest = buffer;
         while let Some((prefix, after_prefix)) = rest.split_first_chunk::<LENGTH_BYTES>() {
@@ -333,8 +512,8 @@ impl Splitter {
             let Some((record, after_record)) = after_prefix.split_at_checked(length) else {
                 break;
             };
-            take(record)?;
-            self.records += 1;
+            take(record, None)?;
+            self.count_record();
             rest = after_record;
         }
 
@@ -355,15 +534,22 @@ fn without_line_ending(raw_line: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use PayloadFormat::{LengthPrefixed, Lines};
+    use RecordFormat::{Csv, LengthPrefixed, Lines};
     use proptest::prelude::*;
 
     fn split(
         stream: &[u8],
-        format: PayloadFormat,
+        format: RecordFormat,
         chunk_bytes: usize,
     ) -> Result<Vec<Vec<u8>>, String> {
-        let mut splitter = Splitter::new(format, 5);
+        split_with(Splitter::new(format, 5), stream, chunk_bytes)
+    }
+
+    fn split_with(
+        mut splitter: Splitter,
+        stream: &[u8],
+        chunk_bytes: usize,
+    ) -> Result<Vec<Vec<u8>>, String> {
         let mut records = Vec::new();
         let end_of_stream: &[u8] = &[];
         for chunk in stream.chunks(chunk_bytes).chain([end_of_stream]) {
@@ -410,6 +596,7 @@ mod tests {
     fn a_record_that_is_too_long_is_refused_before_it_ends() {
         for (format, words) in [
             (Lines, "line 1 is longer than a message may be, 5 bytes"),
+            (Csv, "line 1 begins a row that is longer"),
             (LengthPrefixed, "a message may have 5 at most"),
         ] {
             let mut splitter = Splitter::new(format, 5);
@@ -435,6 +622,16 @@ mod tests {
                 Lines,
                 "line 2 ends within a quoted CSV field",
             ),
+            ("a\r\n\r\n\"b\nc", Csv, "line 3 has a quote that never"),
+            ("\"\n\",\"", Csv, "line 2 has a quote that never"),
+            ("\"\n\"\"a", Csv, "line 1 has a quote that never"),
+            (
+                "\"\r\n\"\n\"b\nc\nd\n",
+                Csv,
+                "line 3 has a quote that doesn't",
+            ),
+            ("a\n123456\n", Csv, "line 2 begins a row that is longer"),
+            ("{\n}", Csv, "line 1 begins pretty-printed JSON"),
             ("ab\0cd\n", Lines, "not text"),
             ("```\na", Lines, "Markdown"),
             ("a\rb\r", Lines, "CR alone"),
@@ -451,7 +648,33 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_row_of_csv_is_one_record() {
+        for rows in [
+            ["id,note", "1,\"a\r\n\n\"\"b\"\"\"", "2,5\" nail"],
+            ["id\tnote", "\t", "1\t\"a\nb\""],
+            ["\"a\nb\";c", "1,5;\"a\nb\"", " "],
+            ["Sales, 2024", "id;note", "1;\"a\nb\""],
+            // A quote after another delimiter than the table's is text.
+            ["id,note", "1,a;\"b", "2,c"],
+        ] {
+            for ending in ["\n", "\r\n", "\r", "\r\r\n"] {
+                for chunk_bytes in [1, 4, 100] {
+                    let stream = rows.join(ending);
+                    let splitter = Splitter::new(Csv, 100);
+                    let records = split_with(splitter, stream.as_bytes(), chunk_bytes);
+                    assert_eq!(records.unwrap(), rows.map(str::as_bytes), "{stream:?}");
+                }
+            }
+        }
+    }
+
     proptest! {
+        #[test]
+        fn the_size_of_chunks_changes_no_row(stream in "[a,;\"\r\n]{0,16}", size in 1usize..8) {
+            prop_assert_eq!(split(stream.as_bytes(), Csv, size), split(stream.as_bytes(), Csv, 100));
+        }
+
         #[test]
         fn the_size_of_chunks_changes_nothing(stream in "(a|\r|\n| |\\x00{3}[\\x00-\\x02]){0,12}", size in 1usize..8) {
             for format in [Lines, LengthPrefixed] {

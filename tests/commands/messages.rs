@@ -443,6 +443,72 @@ fn a_consumer_takes_sent_messages_for_no_loss() {
     snapshot!([consumed.exits(0).errors()]);
 }
 
+/// The messages of the queue, which may have line breaks.
+fn messages(store: &Store) -> Vec<String> {
+    let mut messages = Vec::new();
+    for line in received(store, "--format json").lines() {
+        let message: Value = serde_json::from_str(line).unwrap();
+        messages.push(message["data"].as_str().unwrap().to_owned());
+    }
+    messages
+}
+
+#[test]
+fn csv_rows_are_sent_whole() {
+    let store = Store::start();
+    let rows = [",id,note", "0,1,\"two\r\n\r\nlines\"", "1,2,\"\"\"\""];
+    let export = format!("\u{feff}{}\r\n2,3,\"open\r\nend\r\n", rows.join("\r\n"));
+
+    let sent = send(&store, "--format csv", &export);
+
+    snapshot!([sent.failure(2)]);
+    assert_eq!(messages(&store), rows);
+}
+
+#[test]
+fn csv_is_refused_for_typed_rows() {
+    let store = Store::start();
+    let script = r#"echo '{"a": 1}' > row; "$0" schema row > schema.json
+        "$0" send --lake-path t --schema schema.json --format csv < row
+        test $? = 2 && "$0" send --lake-path t --schema schema.json < row"#;
+    shell(&store, script).run().exits(0);
+
+    snapshot!([send(&store, "--format csv", "a\n1\n").failure(2)]);
+}
+
+#[test]
+fn csv_rows_are_never_cut_silently() {
+    let store = Store::start();
+    let rows = "0,\"two\nlines\"\n1,\"two\nmore\"\n";
+    let log = "query=\"SELECT 1;\"\nINFO {\"a\":\"b,\"}\n";
+    snapshot!([
+        send(&store, "", &format!("id,note\n{rows}")).failure(2),
+        send(&store, "", &format!("_id,note\n{rows}"))
+            .exits(0)
+            .errors(),
+        send(&store, "", log).exits(0).errors(),
+    ]);
+}
+
+#[test]
+fn a_line_that_a_guess_would_stop_at_is_rejected() {
+    let store = Store::start();
+    let no_text = send(&store, "--rejected saved", "\0\0\0\x01a");
+    let document = send(&store, "--rejected saved", "```\n{\n}\n```\n");
+    assert_eq!(store.keys(), [""; 0]);
+
+    let input = "\0\0rotated\nid,name\n1,\"27\\\"\"\n2,\"28\\\"\"\nlast\n";
+    let sent = send(&store, "--rejected saved", input);
+
+    assert_eq!(messages(&store), ["id,name", "last"]);
+    snapshot!([
+        no_text.exits(2).errors(),
+        document.exits(2).errors(),
+        sent.exits(0).errors(),
+        sent.read("saved"),
+    ]);
+}
+
 #[test]
 fn keys_for_a_queue_without_keys_get_advice_for_send() {
     let store = Store::start();

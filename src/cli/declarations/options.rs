@@ -443,7 +443,7 @@ fn process() -> Vec<Declaration> {
 fn send_and_receive() -> Vec<Declaration> {
     vec![
         option("format", General, &[PIPES, SCHEMA])
-            .summary(&[SEND], "lines or length-prefixed")
+            .summary(&[SEND], "lines, csv or length-prefixed")
             .summary(&[RECEIVE], "lines, length-prefixed or json"),
         option("key-delimiter", General, &[PIPES])
             .summary(&[SEND], "Split each message into key and data here")

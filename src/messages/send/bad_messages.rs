@@ -5,6 +5,8 @@ use std::error::Error as _;
 use s3mq_queue::rows::{RowBuilder, RowError};
 use s3mq_queue::{Error, QueueProducer};
 
+use crate::input::Doubt;
+
 /// A message in a chunk of input.
 pub(super) struct InputMessage<'a> {
     pub(super) key: Option<&'a str>,
@@ -16,6 +18,19 @@ pub(super) struct BadMessage {
     /// The message's index in its chunk.
     pub(super) index: usize,
     pub(super) reason: String,
+    /// Set if only a guess about the input speaks against the message.
+    pub(super) doubt: Option<Doubt>,
+}
+
+impl BadMessage {
+    /// A message that certainly can't be sent.
+    pub(super) fn new(index: usize, reason: String) -> Self {
+        Self {
+            index,
+            reason,
+            doubt: None,
+        }
+    }
 }
 
 /// Sends the messages whose indexes are in `unsent`, until the producer refuses a row.
@@ -63,10 +78,7 @@ pub(super) async fn send_until_refused(
 fn refused_row(error: &Error, attempted: &[usize]) -> Option<BadMessage> {
     let row = error.row()?;
     let problem = error.source()?;
-    Some(BadMessage {
-        index: attempted[row],
-        reason: problem.to_string(),
-    })
+    Some(BadMessage::new(attempted[row], problem.to_string()))
 }
 
 /// Validates the rows at `indexes` without sending them, and returns those that the producer would
@@ -86,8 +98,7 @@ pub(super) async fn find_bad_rows(
         // case, retry with the newer schema.
         while let Err(refusal) = check_row(&mut rows, messages[index].data) {
             let Some(newer_schema) = producer.newer_schema(rows.schema(), &refusal).await else {
-                let reason = refusal.to_string();
-                bad_rows.push(BadMessage { index, reason });
+                bad_rows.push(BadMessage::new(index, refusal.to_string()));
                 break;
             };
             rows = RowBuilder::new(&newer_schema);

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use self::sender::{SendError, Sender};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::exit::{Failure, interrupted};
-use crate::input::PayloadFormat;
+use crate::input::RecordFormat;
 use crate::metrics::MetricsArgs;
 use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
@@ -27,7 +27,7 @@ use s3mq_queue::{DataCompression, Error, ErrorKind, ProducerBuilder, Queue, Reme
 pub(crate) struct SendOptions {
     /// How messages are delimited
     #[arg(long, value_enum, default_value = "lines")]
-    format: PayloadFormat,
+    format: RecordFormat,
 
     /// Take what precedes the first DELIMITER in each message as its key; \t is a tab. A table that
     /// `send` creates has the column `key` only with this option
@@ -42,8 +42,8 @@ pub(crate) struct SendOptions {
     #[arg(long, requires = "schema")]
     add_columns: bool,
 
-    /// If a line doesn't fit the table, append it to this file with its line number and the reason,
-    /// and go on
+    /// If a line doesn't fit the table or seems to be no whole message, append it to this file with
+    /// its line number and the reason, and go on
     #[arg(long, value_name = "FILE")]
     rejected: Option<PathBuf>,
 

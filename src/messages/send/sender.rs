@@ -12,7 +12,7 @@ use super::rejected::{RejectedFile, Rejection};
 use super::stdin::{Chunks, read_chunks};
 use super::{SendOptions, SendSummary};
 use crate::exit::{Failure, interrupted};
-use crate::input::{MAX_MESSAGE_BYTES, Splitter};
+use crate::input::{Doubt, MAX_MESSAGE_BYTES, RecordFormat, Splitter};
 use crate::terminal::console::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
@@ -59,6 +59,8 @@ pub(super) struct Sender<'a> {
     /// is bad from the start.
     producer: Option<QueueProducer>,
     rejected: Option<RejectedFile>,
+    /// The kinds of doubt for which lines were rejected. Each kind gets one warning.
+    doubts: Vec<Doubt>,
 }
 
 impl<'a> Sender<'a> {
@@ -82,11 +84,18 @@ impl<'a> Sender<'a> {
             builder,
             producer: None,
             rejected: None,
+            doubts: Vec::new(),
         }
     }
 
     /// Sends the input and closes the producer.
     pub(super) async fn run(&mut self) -> Result<(), SendError> {
+        if self.options.format == RecordFormat::Csv && self.has_typed_rows().await? {
+            return Err(SendError::Input(Failure::usage(
+                "--format csv can't be sent to a queue of typed rows; convert each row to a line \
+                 of JSON, or send to a queue without a schema",
+            )));
+        }
         self.open_rejected_file().await?;
 
         let result = self.send_input().await;
@@ -116,6 +125,11 @@ impl<'a> Sender<'a> {
         self.producer.is_some()
     }
 
+    /// Whether the queue has a schema, or will get one.
+    async fn has_typed_rows(&self) -> Result<bool, Error> {
+        Ok(self.schema.is_some() || self.queue.schema().await?.is_some())
+    }
+
     /// Opens the file of `--rejected`, if that option was given.
     async fn open_rejected_file(&mut self) -> Result<(), SendError> {
         let Some(path) = &self.options.rejected else {
@@ -128,7 +142,7 @@ impl<'a> Sender<'a> {
 
         // With a schema, every row is validated, so a truncated first line can be rejected like any
         // other bad row.
-        if self.schema.is_some() || self.queue.schema().await?.is_some() {
+        if self.has_typed_rows().await? {
             self.splitter.allow_cut_first_line();
         }
         Ok(())
@@ -181,7 +195,21 @@ impl<'a> Sender<'a> {
         }
 
         // An empty chunk makes the splitter hand over a last line that has no line feed.
-        self.send_chunk(&[]).await
+        self.send_chunk(&[]).await?;
+        self.refuse_input_of_another_kind()
+    }
+
+    /// Fails if a line was in doubt and no line could be sent, since the guess was then right.
+    fn refuse_input_of_another_kind(&self) -> Result<(), SendError> {
+        if let Some(file) = &self.rejected
+            && let Some(doubt) = self.doubts.first()
+            && file.lines == self.splitter.records()
+        {
+            return Err(SendError::Input(Failure::usage(format!(
+                "standard input: no line could be sent, and one {doubt}"
+            ))));
+        }
+        Ok(())
     }
 
     /// Waits for the next chunk, which is empty at the end of the input.
@@ -242,10 +270,7 @@ impl<'a> Sender<'a> {
         if self.queue.schema().await?.is_some() {
             return Ok(None);
         }
-        Ok(Some(BadMessage {
-            index: 0,
-            reason: problem.to_string(),
-        }))
+        Ok(Some(BadMessage::new(0, problem.to_string())))
     }
 
     /// Sends the messages of a chunk. Rejects `bad_messages`, and any that the producer refuses. If
@@ -298,20 +323,21 @@ impl<'a> Sender<'a> {
         let Some(first) = bad_messages.first() else {
             return Ok(());
         };
-        let records_after = |index| messages.len() - 1 - index;
-        let place = self.splitter.place(records_after(first.index));
-        let problem = format!("standard input: {place}: {}", first.reason);
+        let place = self.splitter.place(first.index);
         let Some(file) = &mut self.rejected else {
-            return Err(Failure::usage(format!("{problem}; {REJECTED_HINT}")));
+            let reason = &first.reason;
+            return Err(Failure::usage(format!(
+                "standard input: {place}: {reason}; {REJECTED_HINT}"
+            )));
         };
 
         let mut rejections = Vec::with_capacity(bad_messages.len());
-        for BadMessage { index, reason } in bad_messages {
-            let line = self.splitter.number(records_after(*index));
-            rejections.push(Rejection::new(line, reason, messages[*index].data));
+        for bad in bad_messages {
+            let line = self.splitter.number(bad.index);
+            rejections.push(Rejection::new(line, &bad.reason, messages[bad.index].data));
         }
 
-        let is_first_rejection = file.lines == 0;
+        let mut must_warn = file.lines == 0;
         let path = file.path.display().to_string();
         if let Err(error) = file.save(&rejections).await {
             return Err(Failure::runtime(format!(
@@ -319,55 +345,77 @@ impl<'a> Sender<'a> {
             )));
         }
         self.queue.count_rejected(bad_messages.len() as u64);
-        if is_first_rejection {
-            eprint_warning(&format!(
-                "{problem}; it is saved in {path}, as later ones will be"
-            ));
+
+        for bad in bad_messages {
+            // An earlier rejection must not hide that a row may be cut.
+            if let Some(doubt) = bad.doubt
+                && !self.doubts.contains(&doubt)
+            {
+                self.doubts.push(doubt);
+                must_warn = true;
+            }
+            if must_warn {
+                let place = self.splitter.place(bad.index);
+                let reason = &bad.reason;
+                eprint_warning(&format!(
+                    "standard input: {place}: {reason}; it is saved in {path}, as later ones will be"
+                ));
+            }
+            must_warn = false;
         }
         Ok(())
     }
 
     /// Splits `chunk` into records, and appends the complete ones to `messages`. With `--rejected`,
-    /// a record without a valid key is appended unchanged, and is also listed in `keyless`.
+    /// a record that is in doubt or has no valid key is appended unchanged, and is also listed in
+    /// `bad_messages`.
     fn split<'c>(
         &mut self,
         chunk: &'c [u8],
         joined: &'c mut Vec<u8>,
         messages: &mut Vec<InputMessage<'c>>,
-        keyless: &mut Vec<BadMessage>,
+        bad_messages: &mut Vec<BadMessage>,
     ) -> io::Result<()> {
-        self.splitter.feed_borrowed(chunk, joined, |record| {
-            let Some(delimiter) = &self.options.key_delimiter else {
-                messages.push(InputMessage {
-                    key: None,
-                    data: record,
-                });
-                return Ok(());
+        let key_delimiter = self.options.key_delimiter.as_deref();
+        self.splitter.feed_borrowed(chunk, joined, |record, doubt| {
+            let message = match doubt {
+                Some(doubt) => Err(doubt.to_string()),
+                None => message_of(record, key_delimiter),
             };
-            let (key, message) = match split_key(record, delimiter) {
-                Ok(split) => split,
+            match message {
+                Ok(message) => messages.push(message),
                 Err(problem) if self.rejected.is_none() => {
                     return Err(format!("{problem}; {REJECTED_HINT}"));
                 }
                 Err(problem) => {
-                    keyless.push(BadMessage {
+                    bad_messages.push(BadMessage {
                         index: messages.len(),
                         reason: format!("it {problem}"),
+                        doubt,
                     });
-                    ("", record)
+                    messages.push(InputMessage {
+                        key: None,
+                        data: record,
+                    });
                 }
-            };
-            messages.push(InputMessage {
-                key: Some(key),
-                data: message,
-            });
+            }
             Ok(())
         })
     }
 }
 
-/// Splits a record into its key and its message. An error completes the sentence "line 7 ...".
-fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]), String> {
+/// Makes a record a message, with a key if there is a delimiter. An error completes the sentence
+/// "line 7 ...".
+fn message_of<'a>(
+    record: &'a [u8],
+    key_delimiter: Option<&str>,
+) -> Result<InputMessage<'a>, String> {
+    let Some(delimiter) = key_delimiter else {
+        return Ok(InputMessage {
+            key: None,
+            data: record,
+        });
+    };
     let mut windows = record.windows(delimiter.len());
     let Some(key_end) = windows.position(|window| window == delimiter.as_bytes()) else {
         return Err(format!(
@@ -375,6 +423,8 @@ fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]
         ));
     };
     let key = str::from_utf8(&record[..key_end]).map_err(|_| "has a key that is not UTF-8")?;
-    let message = &record[key_end + delimiter.len()..];
-    Ok((key, message))
+    Ok(InputMessage {
+        key: Some(key),
+        data: &record[key_end + delimiter.len()..],
+    })
 }
