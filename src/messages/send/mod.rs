@@ -20,7 +20,7 @@ use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
 use crate::model::workload::UNSTAMPED_PRODUCER;
 use s3mq_queue::command::MakeCheckpoint;
-use s3mq_queue::{DataCompression, Error, ErrorKind, ProducerBuilder, Queue, Remedy, Schema};
+use s3mq_queue::{DataCompression, ErrorKind, ProducerBuilder, Queue, Schema};
 
 /// How input becomes messages.
 #[derive(Debug, clap::Args)]
@@ -111,7 +111,7 @@ pub(crate) async fn send(
     let Some(prepared) = stop.run_until_cancelled(builder.prepare()).await else {
         return Err(interrupted());
     };
-    let builder = prepared.map_err(|error| queue_failure(queue, error))?;
+    let builder = prepared?;
 
     let mut sender = Sender::new(queue, options, schema, builder, stop);
     let result = run_with_grace(STOP_GRACE, stop, sender.run()).await;
@@ -131,9 +131,9 @@ pub(crate) async fn send(
         Some(Err(SendError::Input(failure))) => with_counts(failure, &exact_counts),
         Some(Err(SendError::Queue(error))) => {
             if sender.has_producer() && error.kind() != ErrorKind::Broken {
-                with_counts(queue_failure(queue, error), &minimum_counts)
+                with_counts(error.into(), &minimum_counts)
             } else {
-                queue_failure(queue, error)
+                error.into()
             }
         }
         None => {
@@ -168,18 +168,6 @@ fn producer_builder(
         builder = builder.key(column);
     }
     builder
-}
-
-/// Converts an error of the queue. The usual advice on keys names the option of a bench.
-fn queue_failure(queue: &Queue, error: Error) -> Failure {
-    if error.remedy() != Some(Remedy::NoKeys) {
-        return error.into();
-    }
-    Failure::runtime(format!(
-        "cannot write to {}: it has no column `key` of type string, which a table gets when it is \
-         created; give another --lake-path, or leave --key-delimiter (-K) out",
-        queue.url()
-    ))
 }
 
 /// Adds to a failure's message how many messages are committed.

@@ -39,9 +39,10 @@ fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::TrustAuthority => "give the certificate of the store's CA as --ca-cert",
         Remedy::RequestTimeout => "(--request-timeout-seconds)",
         Remedy::RetryTimeout => "(--retry-timeout-seconds)",
-        Remedy::NoKeys => {
-            "give another --lake-path, or leave --keys out (for send, --key-delimiter)"
+        Remedy::NoKeys if may_advise("key-delimiter") => {
+            "give another --lake-path, or leave --key-delimiter (-K) out"
         }
+        Remedy::NoKeys => "give another --lake-path, or leave --keys out",
         Remedy::NoDueTimes => "give another --lake-path, or leave --payload-file out",
         Remedy::KeepUnacknowledged => "--keep-unacknowledged keeps them",
         Remedy::ClearAppendOnly => "--clear-append-only changes that",
