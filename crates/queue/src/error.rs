@@ -253,14 +253,9 @@ pub(crate) enum NoRecord {
 impl NoRecord {
     fn describe(self, key: &Path) -> String {
         match self {
-            Self::Damaged { remedy } => format!("{key}: {}", Self::damage(remedy)),
+            Self::Damaged { remedy } => format!("{key}: this object is damaged; {remedy}"),
             Self::Unknown => format!("an object is at {key} that s3mq didn't write"),
         }
-    }
-
-    /// What an error says of a damaged object, after its key.
-    pub(crate) fn damage(remedy: &str) -> String {
-        format!("this object is damaged; {remedy}")
     }
 }
 

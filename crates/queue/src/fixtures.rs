@@ -137,7 +137,7 @@ fn lease_and_subscription_errors(subscription: &SubscriptionName) -> Vec<CoreErr
         },
         LeaseForeign {
             key: key(),
-            content: NoRecord::Damaged { remedy: "mend it" },
+            content: NoRecord::Unknown,
         },
         LeaseEnded(key()),
         NoConditions(key()),

@@ -7,7 +7,7 @@ use object_store::path::Path;
 use tokio::task::JoinError;
 
 use crate::data::columns::OptionalColumn;
-use crate::error::{CoreError, Foreign, NoRecord, Obstacle, versions};
+use crate::error::{CoreError, Foreign, Obstacle, versions};
 use crate::queue::{Error, Source};
 use crate::storage::remedy::Remedy;
 use crate::storage::{CHECK, Cause, StoreError};
@@ -443,13 +443,7 @@ impl From<CoreError> for LeaseError {
                 generation,
                 holder,
             },
-            CoreError::LeaseForeign { key, content } => match content {
-                NoRecord::Unknown => Self::Foreign(key),
-                NoRecord::Damaged { remedy } => Self::Store {
-                    key,
-                    detail: NoRecord::damage(remedy),
-                },
-            },
+            CoreError::LeaseForeign { key, .. } => Self::Foreign(key),
             CoreError::LeaseEnded(key) => Self::Ended(key),
             CoreError::NoConditions(key) => Self::NoConditions(key),
             CoreError::LeaseStore { key, error } => Self::Store {
