@@ -185,6 +185,26 @@ fn the_client_writes_only_to_tables_that_were_created_for_it() {
 }
 
 #[test]
+fn a_file_whose_footer_is_refused_is_kept_and_stops_no_deletion() {
+    let mut rules = String::new();
+    for (method, key) in [("PUT", "*01.json"), ("GET", "*/part-*")] {
+        rules += &format!("[[rule]]\nmethod = '{method}'\nkey = '{key}'\n");
+        rules += "action = 'status'\nstatus = 403\n";
+    }
+    let (_directory, path) = toml_file(&rules);
+    let store = Store::with(&format!("--faults {}", path.display()));
+    // The commit fails, so the log doesn't show whose the data file is.
+    let producer = "producer --client deltalake --lake-path t --rate 100 --messages 1";
+    store.s3mq(producer).run().exits(1);
+
+    store.s3mq("clean --yes --lake-path t").run().exits(0);
+
+    let keys = store.keys();
+    assert_eq!(keys.len(), 1, "{keys:?}");
+    assert!(keys[0].starts_with("t/part-00000-"), "{keys:?}");
+}
+
+#[test]
 fn a_bench_combines_with_other_settings_and_leaves_nothing() {
     let store = Store::start();
     let many = "--producers 4 --tables 2 --consumers 2 --preload-versions 3 --keys 5";

@@ -98,7 +98,7 @@ fn is_part_name(name: &str) -> bool {
 
 /// The directory of a key whose name has the form in which delta-rs names its data files:
 /// `part-00000-UUID-c000.parquet`, perhaps with a codec before `.parquet`. Every program on
-/// delta-rs uses such names, so they are ours only in a table that was made for that library.
+/// delta-rs uses such names, so such a file is ours only if `own_files` can prove it.
 pub(super) fn directory_of_deltalake_file(key: &str) -> Option<&str> {
     let (directory, name) = split_last_segment(key);
     let (number, rest) = name.strip_prefix("part-")?.split_once('-')?;

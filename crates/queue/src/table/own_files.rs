@@ -18,6 +18,7 @@ use super::open::open;
 use crate::data::parquet_file::for_deltalake::{MAX_FOOTER_BYTES, has_our_footer};
 use crate::error::CoreError;
 use crate::log::lake::Lake;
+use crate::storage::Cause;
 
 #[derive(Clone)]
 pub(super) struct OwnFiles {
@@ -60,8 +61,14 @@ impl OwnFiles {
         }
         let key = &file.location;
         let read = self.lake.read_end_of_file(key, file.size, MAX_FOOTER_BYTES);
-        let end = read.await?;
-        Ok(end.is_some_and(|end| has_our_footer(&end, file.size)))
+        match read.await {
+            Ok(end) => Ok(end.is_some_and(|end| has_our_footer(&end, file.size))),
+            // The store may refuse another program's file for good, such as an archived one.
+            Err(error) if matches!(Cause::new(&error), Cause::Credentials | Cause::Other) => {
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 
