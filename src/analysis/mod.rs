@@ -8,7 +8,7 @@ pub(crate) mod results;
 
 pub(crate) use answer::aging::aging_clause;
 pub(crate) use answer::example_programs::ExamplePrograms;
-pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency};
+pub(crate) use answer::marks::{interval_in_words, marked_latency};
 pub(crate) use answer::notes::notes;
 pub(crate) use answer::{
     Answer, Content, Detail, PlanAnswer, PlannedRate, Table, Tone, cost_basis,
@@ -19,6 +19,7 @@ pub(crate) use judge::catch_up::CatchUp;
 pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 pub(crate) use judge::context::{RunContext, interval_name};
 pub(crate) use judge::machine::machine_limits;
+pub(crate) use judge::marks::latency_mark;
 pub(crate) use judge::naming::MAX_NAME_CHARS;
 pub(crate) use judge::result_set::{Kind, ResultSet};
 pub(crate) use judge::search::{Found, Search};

@@ -1,37 +1,16 @@
 //! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
 
-use crate::analysis::judge::assessment::percentile_doubt;
 use crate::analysis::judge::context::RunContext;
+use crate::analysis::judge::marks::latency_mark;
 use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
 use crate::model::amounts::latency;
-use crate::model::figure::{Figure, Unit};
+use crate::model::figure::Unit;
 use crate::model::result::StepReport;
-
-/// Returns the prefix `~` if a latency percentile is unreliable, or if the measuring machine may
-/// have raised it.
-pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
-    if percentile_doubt(step, percentile).is_some() || step.verdict.harness_bound {
-        "~"
-    } else {
-        ""
-    }
-}
 
 /// Formats a percentile of the latency, given in seconds, with a leading `~` if it is in doubt.
 pub(crate) fn marked_latency(step: &StepReport, percentile: f64, seconds: f64) -> String {
     format!("{}{}", latency_mark(step, percentile), latency(seconds))
-}
-
-impl Figure {
-    /// Returns the prefix `~` if the step's value of this figure is unreliable.
-    pub(crate) fn mark(self, step: &StepReport) -> &'static str {
-        match self {
-            Self::Percentile(percentile) => latency_mark(step, percentile),
-            Self::Cost => MonthlyCost::of_run(step).mark(),
-            _ => "",
-        }
-    }
 }
 
 /// Formats the requests a second, with a leading `~` if they are in doubt.

@@ -15,6 +15,7 @@ pub(super) mod floor;
 pub(super) mod gates;
 pub(super) mod lead;
 pub(super) mod machine;
+pub(super) mod marks;
 pub(super) mod naming;
 pub(super) mod objective;
 pub(super) mod result_set;
