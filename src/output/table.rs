@@ -2,13 +2,12 @@
 
 use super::colour::with_colour;
 use crate::analysis::Tone;
+use crate::files::ownership::SUMMARY;
 use crate::terminal::console::Styled;
 use crate::terminal::wrap::terminal_width;
 
 /// The space between two columns.
 const GAP: &str = "  ";
-/// Where a reader usually finds the columns that are left out.
-const SUMMARY_FILE: &str = "summary.csv";
 
 /// A row of a table: the name and the value of each column.
 pub(crate) type Row = Vec<(&'static str, String)>;
@@ -16,7 +15,7 @@ pub(crate) type Row = Vec<(&'static str, String)>;
 /// Lays out `rows` as right-aligned columns under their names. If lines would be too long, columns
 /// are left out in the order of `optional_columns`.
 pub(crate) fn text_table(rows: impl IntoIterator<Item = Row>, optional_columns: &[&str]) -> String {
-    text_table_pointing_to(SUMMARY_FILE, rows, optional_columns)
+    text_table_pointing_to(SUMMARY, rows, optional_columns)
 }
 
 /// Like [`text_table`], but points the reader to `source` for the omitted columns.
@@ -51,7 +50,7 @@ pub(super) fn table_of_outcomes(
         name_columns,
         max_width: terminal_width(std::io::stdout()),
     };
-    aligned_within(SUMMARY_FILE, &columns, &layout)
+    aligned_within(SUMMARY, &columns, &layout)
 }
 
 fn aligned_within(source: &str, columns: &[TextColumn], layout: &Layout) -> Styled {

@@ -299,7 +299,9 @@ fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
     let clients = "delta rdkafka Cluster PacedProducer QueueProducer QueueConsumer \
                    QueueSubscription OpenSubscription s3mq_server";
     let without_queue = ["measure", "roles", "bench"];
-    let without_clients = ["model", "files", "cost", "analysis", "output", "launch"];
+    let without_clients = [
+        "model", "files", "cost", "analysis", "output", "launch", "terminal", "metrics", "process",
+    ];
 
     for module in modules() {
         let folder = module.path.first().map_or("lib", String::as_str);
