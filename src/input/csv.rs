@@ -42,6 +42,9 @@ pub(super) struct RowScan {
     pub(super) line_breaks: u64,
     /// How many of those line breaks come before the latest quoted field.
     pub(super) line_breaks_before_quote: u64,
+    /// Whether text follows the closing quote of a field of several lines. That quote most likely
+    /// opens a field of a later row, and the earlier one was never closed.
+    pub(super) has_runaway_quote: bool,
 }
 
 impl RowScan {
@@ -54,6 +57,7 @@ impl RowScan {
             previous_byte: 0,
             line_breaks: 0,
             line_breaks_before_quote: 0,
+            has_runaway_quote: false,
         }
     }
 
@@ -81,10 +85,15 @@ impl RowScan {
             }
         } else if byte == b'"' && self.quote_may_open {
             self.is_quoted = true;
-            if self.previous_byte != b'"' {
+            if self.previous_byte != b'"' && !self.has_runaway_quote {
                 self.line_breaks_before_quote = self.line_breaks;
             }
         } else {
+            let follows_field = self.previous_byte == b'"' && self.quote_may_open;
+            let is_text = byte != b' ' && !Delimiters::ALL.contains(byte);
+            if follows_field && is_text && self.line_breaks > self.line_breaks_before_quote {
+                self.has_runaway_quote = true;
+            }
             self.seen.0 |= Delimiters::of(byte).0;
             self.quote_may_open = self.delimiters.contains(byte);
         }

@@ -446,6 +446,9 @@ impl Splitter {
             if scan.is_quoted {
                 return Err(self.refuse_open_quote(&scan, "that never closes"));
             }
+            if scan.has_runaway_quote {
+                return Err(self.refuse_open_quote(&scan, "that runs into a later row"));
+            }
 
             self.take_row(row, &scan, take)?;
             self.follows_cr = after_row.starts_with(b"\r");

@@ -466,6 +466,17 @@ fn csv_rows_are_sent_whole() {
 }
 
 #[test]
+fn a_quote_that_a_later_row_closes_merges_no_rows() {
+    let store = Store::start();
+
+    let sent = send(&store, "--format csv", "id,n\n1,\"oops\n2,b\n3,\"c d\"\n");
+
+    sent.exits(2)
+        .complains(&["line 2", "runs into a later row"]);
+    assert_eq!(messages(&store), ["id,n"]);
+}
+
+#[test]
 fn csv_is_refused_for_typed_rows() {
     let store = Store::start();
     let script = r#"echo '{"a": 1}' > row; "$0" schema row > schema.json
