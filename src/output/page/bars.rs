@@ -41,6 +41,26 @@ pub(super) struct Part {
     pub(super) amount: f64,
 }
 
+/// Shortens a bar that is longer than the axis. Its short parts keep their true lengths, and its
+/// long parts share the remaining room in their true proportions.
+struct Fit {
+    /// The length of the shortest part that is shortened.
+    shortened_from: f64,
+    factor: f64,
+    /// The length of the longest part, which shows the break.
+    broken_from: f64,
+}
+
+impl Fit {
+    fn drawn_length(&self, amount: f64) -> f64 {
+        if amount >= self.shortened_from {
+            amount * self.factor
+        } else {
+            amount
+        }
+    }
+}
+
 impl Bar {
     fn low(&self) -> f64 {
         self.parts.iter().map(|part| part.amount).sum()
@@ -54,25 +74,29 @@ impl Bar {
         self.length() - self.low()
     }
 
-    /// The length to which the longest parts are cut, so that the bar fits an axis that ends at
-    /// `end`. The other parts keep their true lengths. It is infinite if the whole bar fits.
-    fn max_piece_length(&self, end: f64) -> f64 {
-        if self.length() <= end {
-            return f64::INFINITY;
-        }
+    /// How the bar fits an axis that ends at `end`.
+    fn fit(&self, end: f64) -> Fit {
         let mut lengths: Vec<_> = self.parts.iter().map(|part| part.amount).collect();
         lengths.push(self.range());
         lengths.sort_by(f64::total_cmp);
 
         let mut room = end;
         for (index, &length) in lengths.iter().enumerate() {
-            let equal_share = room / (lengths.len() - index) as f64;
-            if length > equal_share {
-                return equal_share;
+            let longer = &lengths[index..];
+            if self.length() > end && length > room / longer.len() as f64 {
+                return Fit {
+                    shortened_from: length,
+                    factor: room / longer.iter().sum::<f64>(),
+                    broken_from: longer[longer.len() - 1],
+                };
             }
             room -= length;
         }
-        f64::INFINITY
+        Fit {
+            shortened_from: f64::INFINITY,
+            factor: 1.0,
+            broken_from: f64::INFINITY,
+        }
     }
 
     /// Whether the range is more than a rounding error.
@@ -120,8 +144,8 @@ impl BarChart {
     }
 
     fn row(&self, bar: &Bar, end: f64) -> Markup {
-        let max_length = bar.max_piece_length(end);
-        let width = |amount: f64| format!("width:{}", percent(amount.min(max_length), end));
+        let fit = bar.fit(end);
+        let width = |amount: f64| format!("width:{}", percent(fit.drawn_length(amount), end));
         html! {
             div.bar {
                 span.name {
@@ -132,11 +156,11 @@ impl BarChart {
                 }
                 div.track {
                     @for part in bar.parts.iter().filter(|part| part.amount > 0.0) {
-                        span.(format!("p{}", part.index)).broken[part.amount > max_length]
+                        span.(format!("p{}", part.index)).broken[part.amount >= fit.broken_from]
                             role="img" style=(width(part.amount)) title=(self.describe(part)) {}
                     }
                     @if bar.has_range() {
-                        span.range.broken[bar.range() > max_length] style=(width(bar.range())) {}
+                        span.range.broken[bar.range() >= fit.broken_from] style=(width(bar.range())) {}
                     }
                     @for limit in &self.limits {
                         span.limit style={ "left:" (percent(limit.at, end)) } {}
@@ -179,7 +203,7 @@ impl BarChart {
                     li { span.swatch.range {} (self.range_name) }
                 }
                 @if self.bars.iter().any(|bar| bar.length() > end) {
-                    li { span.swatch.broken.p0 {} "shortened to fit" }
+                    li { span.swatch.broken.p0 {} "long stages are shortened to fit" }
                 }
                 @for limit in &self.limits {
                     li { span.swatch.limit {} (limit.name) }

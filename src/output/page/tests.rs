@@ -260,12 +260,13 @@ fn the_mean_of_a_collapsed_run_is_only_a_lower_bound() {
 #[test]
 fn a_broken_bar_keeps_the_lengths_of_its_short_stages() {
     let mut results = reference("delta");
-    set_means(&mut results, [40.0, 80.0, 6_010.0]);
+    set_means(&mut results, [40.0, 80.0, 9_010.0]);
     let overloaded = &mut results.sweeps[0].rates[2].result;
     overloaded.verdict.outcome = Outcome::Degrading;
     for summary in &mut overloaded.consumer.stages {
         summary.mean_us = match summary.stage {
             Stage::Sealed => 10_000.0,
+            Stage::Stored => 3_000_000.0,
             Stage::Delivered => 6_000_000.0,
             _ => 0.0,
         };
@@ -275,7 +276,7 @@ fn a_broken_bar_keeps_the_lengths_of_its_short_stages() {
 
     // The axis ends at 100 ms.
     let track = between(&html, "class=\"track", "</div>")[2];
-    assert_eq!(between(track, "width:", "%"), ["10.00", "90.00"]);
+    assert_eq!(between(track, "width:", "%"), ["10.00", "30.00", "60.00"]);
 }
 
 #[test]
