@@ -140,12 +140,10 @@ impl Findings {
                 changes_answer: false,
             });
         }
-        if let Some(clause) = finding.week_clause()
-            && let Some(week) = finding.costs.for_a_week()
-        {
+        if let Some(clause) = finding.week_clause() {
             amounts.push(Amount {
                 sentence: sentence(&clause),
-                changes_answer: week.cheaper() != finding.costs.cheaper(),
+                changes_answer: finding.is_changed_by_a_week(),
             });
         }
         amounts

@@ -75,10 +75,7 @@ impl Body {
         }
 
         // The headline itself says why a comparison is undecided.
-        let verdict = match comparison.open_reason() {
-            Some(_) => format!("{set_after} may differ from {set_before}"),
-            None => comparison.verdict(&set_before, &set_after),
-        };
+        let verdict = comparison.claim(&set_before, &set_after);
         Some(Self {
             verdict: verdict.trim_end_matches('.').to_owned(),
             findings,

@@ -16,14 +16,6 @@ pub(super) fn mark(decision: Option<Decision>) -> char {
     }
 }
 
-/// Turns the clause `verdict` into the first sentence of a plan.
-pub(super) fn opening(decision: Option<Decision>, verdict: &str) -> String {
-    match decision {
-        Some(Decision::Undecided) => format!("Undecided: {verdict}."),
-        _ => sentence(verdict),
-    }
-}
-
 /// The form of a verb for a claim with this decision: `meets`, or `may meet` if it is undecided.
 pub(super) fn verb(infinitive: &str, decision: Decision) -> String {
     if decision == Decision::Undecided {

@@ -2,7 +2,7 @@
 
 use super::forecast::Forecast;
 use super::{PlanAnswer, PlannedRate};
-use crate::analysis::answer::wording::{opening, sentence};
+use crate::analysis::answer::wording::sentence;
 use crate::analysis::judge::assessment::Decision;
 use crate::cost::{Cheaper, KafkaCost};
 use crate::model::amounts::{dollars, dollars_between};
@@ -42,13 +42,12 @@ impl PlanAnswer<'_> {
 
 /// Says what the mark stands for; `None` if only a bench can judge the limit.
 fn objective_sentence(worst: &Forecast) -> Option<String> {
-    let decision = worst.reach.decision()?;
-    let clause = match decision {
-        Decision::Met => "the objective is within reach".to_owned(),
-        Decision::Missed => format!("these options miss {:#}", worst.limit),
-        Decision::Undecided => format!("these options may miss {:#}", worst.limit),
-    };
-    Some(opening(Some(decision), &clause))
+    let limit = &worst.limit;
+    Some(match worst.reach.decision()? {
+        Decision::Met => "The objective is within reach.".to_owned(),
+        Decision::Missed => format!("These options miss {limit:#}."),
+        Decision::Undecided => format!("Undecided: these options may miss {limit:#}."),
+    })
 }
 
 impl PlannedRate<'_> {

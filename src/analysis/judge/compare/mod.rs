@@ -345,11 +345,21 @@ impl Comparison {
         (!has_result && self.has(Finding::TooFewRuns)).then_some(OpenReason::FewRuns)
     }
 
+    /// The findings, with these names for the sets. If the comparison is undecided, the sentence
+    /// lacks the reason.
+    pub(crate) fn claim(&self, before: &str, after: &str) -> String {
+        match self.open_reason() {
+            Some(_) => format!("{after} may differ from {before}."),
+            None => self.verdict_in_record(before, after),
+        }
+    }
+
     /// The findings in a sentence, with these names for the sets.
     pub(crate) fn verdict(&self, before: &str, after: &str) -> String {
+        let claim = self.claim(before, after);
         match self.open_reason() {
-            Some(reason) => reason.qualify(&format!("{after} may differ from {before}.")),
-            None => self.verdict_in_record(before, after),
+            Some(reason) => reason.qualify(&claim),
+            None => claim,
         }
     }
 
