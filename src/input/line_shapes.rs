@@ -4,7 +4,7 @@
 /// A guess that a line is no whole record. The guess may be wrong, and then the other lines are
 /// fine. The text completes the sentence "line 7 ...".
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
-pub(crate) enum Doubt {
+pub(crate) enum LineDoubt {
     #[error(
         "ends within a quoted CSV field, so its row may be cut; write one record a line, or use \
          `s3mq send --format csv`"
@@ -38,13 +38,13 @@ pub(super) fn document_problem(line: &[u8]) -> Option<&'static str> {
 }
 
 /// The doubt about a first line that doesn't look like plain text.
-pub(super) fn first_line_doubt(line: &[u8]) -> Option<Doubt> {
+pub(super) fn first_line_doubt(line: &[u8]) -> Option<LineDoubt> {
     match line.trim_ascii() {
         [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => {
-            Some(Doubt::Utf16)
+            Some(LineDoubt::Utf16)
         }
-        [b'`', b'`', b'`', ..] => Some(Doubt::CodeFence),
-        line if line.contains(&0) => Some(Doubt::Binary),
+        [b'`', b'`', b'`', ..] => Some(LineDoubt::CodeFence),
+        line if line.contains(&0) => Some(LineDoubt::Binary),
         _ => None,
     }
 }

@@ -15,7 +15,7 @@ use std::path::Path;
 
 pub(crate) use decode::decoded;
 pub(crate) use json::as_json_lines;
-pub(crate) use line_shapes::Doubt;
+pub(crate) use line_shapes::LineDoubt;
 pub(crate) use rereadable::Rereadable;
 pub use split::PayloadFormat;
 pub(crate) use split::{RecordFormat, Splitter};

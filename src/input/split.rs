@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::csv::{self, Delimiters, RowScan};
 use super::invalid;
 use super::line_shapes::{
-    Doubt, begins_longer_record, document_problem, first_line_doubt, may_be_cut_object,
+    LineDoubt, begins_longer_record, document_problem, first_line_doubt, may_be_cut_object,
 };
 
 /// How records are delimited.
@@ -182,7 +182,7 @@ impl Splitter {
         &mut self,
         chunk: &'a [u8],
         joined: &'a mut Vec<u8>,
-        mut take: impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+        mut take: impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> io::Result<()> {
         self.recent_numbers.clear();
         let end = self.end_of_pending(chunk);
@@ -229,7 +229,7 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> io::Result<usize> {
         let result = match self.format {
             RecordFormat::Lines => self.take_lines(buffer, followed_by, take),
@@ -306,7 +306,7 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut start = 0;
         while start < buffer.len() {
@@ -344,14 +344,14 @@ impl Splitter {
         &mut self,
         line: &[u8],
         has_line_feed: bool,
-    ) -> Result<Option<Doubt>, &'static str> {
+    ) -> Result<Option<LineDoubt>, &'static str> {
         if !self.is_recognized {
             return self.recognize_input(line, has_line_feed);
         }
         if let Some(delimiter) = self.header_delimiter
             && csv::ends_within_quotes(line, delimiter)
         {
-            return Ok(Some(Doubt::CutRow));
+            return Ok(Some(LineDoubt::CutRow));
         }
         Ok(None)
     }
@@ -362,7 +362,7 @@ impl Splitter {
         &mut self,
         record: &[u8],
         has_line_ending: bool,
-    ) -> Result<Option<Doubt>, &'static str> {
+    ) -> Result<Option<LineDoubt>, &'static str> {
         if self.allows_cut_first_line && may_be_cut_object(record) {
             self.is_recognized = true;
             return Ok(None);
@@ -374,7 +374,7 @@ impl Splitter {
             return Ok(Some(doubt));
         }
         if !has_line_ending && record.trim_ascii().contains(&b'\r') {
-            return Ok(Some(Doubt::CarriageReturns));
+            return Ok(Some(LineDoubt::CarriageReturns));
         }
 
         self.is_recognized = !record.starts_with(b"//");
@@ -413,7 +413,7 @@ impl Splitter {
                  above the header"
             );
         } else {
-            tracing::warn!("line {number} {}", Doubt::CutRow);
+            tracing::warn!("line {number} {}", LineDoubt::CutRow);
         }
     }
 
@@ -423,7 +423,7 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut rest = buffer;
         while let Some((&first_byte, after_first_byte)) = rest.split_first() {
@@ -462,7 +462,7 @@ impl Splitter {
         &mut self,
         row: &'a [u8],
         scan: &RowScan,
-        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> Result<(), String> {
         if row.is_empty() {
             self.count_blank_line();
@@ -507,7 +507,7 @@ impl Splitter {
         &mut self,
         buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8], Option<Doubt>) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut rest = buffer;
         while let Some((prefix, after_prefix)) = rest.split_first_chunk::<LENGTH_BYTES>() {

@@ -130,7 +130,7 @@ fn without_tests(code: &str) -> String {
     format!("{before}{after}")
 }
 
-/// One of the paths in a tree such as `a::{b, c::d as e}`.
+/// A single path of a `use` tree. The tree `a::{b, c::d as e}` has the leaves `a::b` and `a::c::d`.
 struct Leaf {
     path: Vec<String>,
     /// The name under which a `use` makes the path known.

@@ -5,7 +5,7 @@ use std::error::Error as _;
 use s3mq_queue::rows::{RowBuilder, RowError};
 use s3mq_queue::{Error, QueueProducer};
 
-use crate::input::Doubt;
+use crate::input::LineDoubt;
 
 /// A message in a chunk of input.
 pub(super) struct InputMessage<'a> {
@@ -19,7 +19,7 @@ pub(super) struct BadMessage {
     pub(super) index: usize,
     pub(super) reason: String,
     /// Set if only a guess about the input speaks against the message.
-    pub(super) doubt: Option<Doubt>,
+    pub(super) doubt: Option<LineDoubt>,
 }
 
 impl BadMessage {

@@ -12,7 +12,7 @@ use super::rejected::{RejectedFile, Rejection};
 use super::stdin::{Chunks, read_chunks};
 use super::{SendOptions, SendSummary};
 use crate::exit::{Failure, interrupted};
-use crate::input::{Doubt, MAX_MESSAGE_BYTES, RecordFormat, Splitter};
+use crate::input::{LineDoubt, MAX_MESSAGE_BYTES, RecordFormat, Splitter};
 use crate::terminal::console::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
@@ -60,7 +60,7 @@ pub(super) struct Sender<'a> {
     producer: Option<QueueProducer>,
     rejected: Option<RejectedFile>,
     /// The kinds of doubt for which lines were rejected. Each kind gets one warning.
-    doubts: Vec<Doubt>,
+    doubts: Vec<LineDoubt>,
 }
 
 impl<'a> Sender<'a> {

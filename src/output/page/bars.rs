@@ -43,7 +43,7 @@ pub(super) struct Part {
 
 /// Shortens a bar that is longer than the axis. Its short parts keep their true lengths, and its
 /// long parts share the remaining room in their true proportions.
-struct Fit {
+struct Shortening {
     /// The length of the shortest part that is shortened.
     shortened_from: f64,
     factor: f64,
@@ -51,7 +51,7 @@ struct Fit {
     broken_from: f64,
 }
 
-impl Fit {
+impl Shortening {
     fn drawn_length(&self, amount: f64) -> f64 {
         if amount >= self.shortened_from {
             amount * self.factor
@@ -75,7 +75,7 @@ impl Bar {
     }
 
     /// How the bar fits an axis that ends at `end`.
-    fn fit(&self, end: f64) -> Fit {
+    fn shortening(&self, end: f64) -> Shortening {
         let mut lengths: Vec<_> = self.parts.iter().map(|part| part.amount).collect();
         lengths.push(self.range());
         lengths.sort_by(f64::total_cmp);
@@ -84,7 +84,7 @@ impl Bar {
         for (index, &length) in lengths.iter().enumerate() {
             let longer = &lengths[index..];
             if self.length() > end && length > room / longer.len() as f64 {
-                return Fit {
+                return Shortening {
                     shortened_from: length,
                     factor: room / longer.iter().sum::<f64>(),
                     broken_from: longer[longer.len() - 1],
@@ -92,7 +92,7 @@ impl Bar {
             }
             room -= length;
         }
-        Fit {
+        Shortening {
             shortened_from: f64::INFINITY,
             factor: 1.0,
             broken_from: f64::INFINITY,
@@ -144,8 +144,9 @@ impl BarChart {
     }
 
     fn row(&self, bar: &Bar, end: f64) -> Markup {
-        let fit = bar.fit(end);
-        let width = |amount: f64| format!("width:{}", percent(fit.drawn_length(amount), end));
+        let shortening = bar.shortening(end);
+        let width =
+            |amount: f64| format!("width:{}", percent(shortening.drawn_length(amount), end));
         html! {
             div.bar {
                 span.name {
@@ -156,11 +157,11 @@ impl BarChart {
                 }
                 div.track {
                     @for part in bar.parts.iter().filter(|part| part.amount > 0.0) {
-                        span.(format!("p{}", part.index)).broken[part.amount >= fit.broken_from]
+                        span.(format!("p{}", part.index)).broken[part.amount >= shortening.broken_from]
                             role="img" style=(width(part.amount)) title=(self.describe(part)) {}
                     }
                     @if bar.has_range() {
-                        span.range.broken[bar.range() >= fit.broken_from] style=(width(bar.range())) {}
+                        span.range.broken[bar.range() >= shortening.broken_from] style=(width(bar.range())) {}
                     }
                     @for limit in &self.limits {
                         span.limit style={ "left:" (percent(limit.at, end)) } {}
