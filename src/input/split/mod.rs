@@ -1,5 +1,8 @@
 //! Splits a stream of bytes into records.
 
+mod guesses;
+mod rows;
+
 use std::io;
 
 use clap::ValueEnum;
@@ -7,11 +10,10 @@ use memchr::memchr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::csv::{self, Delimiters, RowScan};
+use self::guesses::Guesses;
+use self::rows::RowState;
 use super::invalid;
-use super::line_shapes::{
-    LineDoubt, begins_longer_record, document_problem, first_line_doubt, may_be_cut_object,
-};
+use super::line_shapes::LineDoubt;
 
 /// How records are delimited.
 #[derive(
@@ -73,23 +75,8 @@ pub(crate) struct Splitter {
     next_number: u64,
     /// The number of each record of the latest chunk.
     recent_numbers: Vec<u64>,
-    /// Whether the kind of input is known. It is detected from the first line that is neither a
-    /// comment nor in doubt.
-    is_recognized: bool,
-    /// The delimiter, if that line was a CSV header.
-    header_delimiter: Option<u8>,
-    may_be_csv: bool,
-    allows_cut_first_line: bool,
-    /// The number of the first line that seemed to begin a multi-line record.
-    first_fragment: Option<u64>,
-    /// The number of the first record that seemed to be a cut CSV row, but wasn't put in doubt.
-    first_cut_row: Option<u64>,
-    /// The delimiters that the next row of CSV may have.
-    delimiters: Delimiters,
-    /// The scan of `pending`, if that is a row of CSV.
-    pending_row: RowScan,
-    /// Whether the last row of CSV has ended with a CR, whose LF may still come.
-    follows_cr: bool,
+    guesses: Guesses,
+    rows: RowState,
 }
 
 impl Splitter {
@@ -103,22 +90,15 @@ impl Splitter {
             blank_lines: 0,
             next_number: 1,
             recent_numbers: Vec::new(),
-            is_recognized: false,
-            header_delimiter: None,
-            may_be_csv: true,
-            allows_cut_first_line: false,
-            first_fragment: None,
-            first_cut_row: None,
-            delimiters: Delimiters::ALL,
-            pending_row: RowScan::new(Delimiters::ALL),
-            follows_cr: false,
+            guesses: Guesses::default(),
+            rows: RowState::default(),
         }
     }
 
     /// Declares that lines begin with a key, so that the delimiter after the key isn't mistaken for
     /// a sign of CSV.
     pub(crate) fn expect_keys(&mut self) {
-        self.may_be_csv = false;
+        self.guesses.has_keys = true;
     }
 
     /// How many blank lines were skipped.
@@ -153,7 +133,7 @@ impl Splitter {
     /// Accepts a first line that looks like a truncated JSON object. By default, such input is
     /// refused as pretty-printed JSON.
     pub(crate) fn allow_cut_first_line(&mut self) {
-        self.allows_cut_first_line = true;
+        self.guesses.allows_cut_first_line = true;
     }
 
     /// Whether the stream so far ends within a record.
@@ -212,7 +192,7 @@ impl Splitter {
         }
         match self.format {
             RecordFormat::Lines => Some(memchr(b'\n', chunk)? + 1),
-            RecordFormat::Csv => Some(self.pending_row.find_end(chunk)? + 1),
+            RecordFormat::Csv => Some(self.rows.pending.find_end(chunk)? + 1),
             RecordFormat::LengthPrefixed => {
                 let record = self.pending.iter().chain(chunk);
                 let prefix: Vec<u8> = record.copied().take(LENGTH_BYTES).collect();
@@ -325,180 +305,16 @@ impl Splitter {
             if line.iter().all(u8::is_ascii_whitespace) {
                 self.count_blank_line();
             } else {
-                let doubt = self.doubt_about_line(line, has_line_feed)?;
+                let doubt = self.guesses.doubt_about_line(line, has_line_feed)?;
                 take(line, doubt)?;
                 if doubt.is_none() {
-                    self.warn_of_fragment(line);
-                    self.warn_of_cut_row(line);
+                    self.guesses.warn_of_line(line, self.next_number);
                 }
                 self.count_record();
             }
             start = end;
         }
         Ok(start)
-    }
-
-    /// Guesses whether a line is no whole record. Fails if the input begins as a document.
-    #[inline]
-    fn doubt_about_line(
-        &mut self,
-        line: &[u8],
-        has_line_feed: bool,
-    ) -> Result<Option<LineDoubt>, &'static str> {
-        if !self.is_recognized {
-            return self.recognize_input(line, has_line_feed);
-        }
-        if let Some(delimiter) = self.header_delimiter
-            && csv::ends_within_quotes(line, delimiter)
-        {
-            return Ok(Some(LineDoubt::CutRow));
-        }
-        Ok(None)
-    }
-
-    /// Detects the kind of input from its first record, and refuses JSON or XML of several lines.
-    /// If the record is a comment or in doubt, the next one is checked in the same way.
-    fn recognize_input(
-        &mut self,
-        record: &[u8],
-        has_line_ending: bool,
-    ) -> Result<Option<LineDoubt>, &'static str> {
-        if self.allows_cut_first_line && may_be_cut_object(record) {
-            self.is_recognized = true;
-            return Ok(None);
-        }
-        if let Some(problem) = document_problem(record) {
-            return Err(problem);
-        }
-        if let Some(doubt) = first_line_doubt(record) {
-            return Ok(Some(doubt));
-        }
-        if !has_line_ending && record.trim_ascii().contains(&b'\r') {
-            return Ok(Some(LineDoubt::CarriageReturns));
-        }
-
-        self.is_recognized = !record.starts_with(b"//");
-        if self.may_be_csv {
-            self.header_delimiter = csv::delimiter_of_header(record);
-        }
-        Ok(None)
-    }
-
-    /// Warns of the first line that seems to be the beginning of a multi-line record.
-    #[inline]
-    fn warn_of_fragment(&mut self, line: &[u8]) {
-        if self.first_fragment.is_some() || !begins_longer_record(line) {
-            return;
-        }
-        let number = self.next_number;
-        self.first_fragment = Some(number);
-        tracing::warn!(
-            "line {number} seems to begin a record of several lines, but each line is a message; \
-             write one record a line"
-        );
-    }
-
-    /// Warns of the first record that seems to be only the beginning of a CSV row.
-    #[inline]
-    fn warn_of_cut_row(&mut self, record: &[u8]) {
-        if self.first_cut_row.is_some() || !csv::seems_cut(record) {
-            return;
-        }
-        let number = self.next_number;
-        self.first_cut_row = Some(number);
-        if self.format == RecordFormat::Csv {
-            tracing::warn!(
-                "line {number} has an open quote after another delimiter than that of the rows \
-                 before, so the quote is taken as text; if it opens a field, remove the lines \
-                 above the header"
-            );
-        } else {
-            tracing::warn!("line {number} {}", LineDoubt::CutRow);
-        }
-    }
-
-    /// Passes each complete CSV row of `buffer` to `take`, and returns the number of bytes
-    /// consumed.
-    fn take_rows<'a>(
-        &mut self,
-        buffer: &'a [u8],
-        followed_by: FollowedBy,
-        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
-    ) -> Result<usize, String> {
-        let mut rest = buffer;
-        while let Some((&first_byte, after_first_byte)) = rest.split_first() {
-            let follows_cr = std::mem::take(&mut self.follows_cr);
-            if follows_cr && first_byte == b'\n' {
-                rest = after_first_byte;
-                continue;
-            }
-
-            let mut scan = RowScan::new(self.delimiters);
-            let end = scan.find_end(rest);
-            let (row, after_row) = rest.split_at(end.unwrap_or(rest.len()));
-            if row.len() > self.max_bytes {
-                return Err(self.refuse_long_row(row));
-            }
-            if end.is_none() && followed_by == FollowedBy::MoreInput {
-                self.pending_row = scan;
-                break;
-            }
-            if scan.is_quoted {
-                return Err(self.refuse_open_quote(&scan, "that never closes"));
-            }
-            if scan.has_runaway_quote {
-                return Err(self.refuse_open_quote(&scan, "that runs into a later row"));
-            }
-
-            self.take_row(row, &scan, take)?;
-            self.follows_cr = after_row.starts_with(b"\r");
-            rest = after_row.get(1..).unwrap_or_default();
-        }
-        Ok(buffer.len() - rest.len())
-    }
-
-    /// Passes a whole row to `take`, unless it is empty. Spaces or tabs alone are a row.
-    fn take_row<'a>(
-        &mut self,
-        row: &'a [u8],
-        scan: &RowScan,
-        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
-    ) -> Result<(), String> {
-        if row.is_empty() {
-            self.count_blank_line();
-            return Ok(());
-        }
-        let mut doubt = None;
-        if !self.is_recognized {
-            // A CR within a row is quoted, so it is no sign of CR as the line ending.
-            let has_line_ending = true;
-            doubt = self.recognize_input(row, has_line_ending)?;
-        }
-        take(row, doubt)?;
-        self.warn_of_cut_row(row);
-        self.count_record();
-        self.next_number += scan.line_breaks;
-        self.delimiters = scan.next_delimiters();
-        Ok(())
-    }
-
-    /// The problem of a row that is too long for a message. Only the bytes up to the limit count,
-    /// so that the size of the chunks changes nothing.
-    fn refuse_long_row(&mut self, row: &[u8]) -> String {
-        let max_bytes = self.max_bytes;
-        let mut scan = RowScan::new(self.delimiters);
-        scan.find_end(&row[..=max_bytes]);
-        if scan.is_quoted {
-            let how = format!("that doesn't close within the {max_bytes} bytes of a message");
-            return self.refuse_open_quote(&scan, &how);
-        }
-        format!("begins a row that is longer than a message may be, {max_bytes} bytes")
-    }
-
-    /// The problem of a quote that stays open. Moves on to the quote's line, which the error names.
-    fn refuse_open_quote(&mut self, scan: &RowScan, how: &str) -> String {
-        self.next_number += scan.line_breaks_before_quote;
-        format!("has a quote {how}; close it, and write a quote within a field as \"\"")
     }
 
     /// Passes each complete length-prefixed record of `buffer` to `take`, and returns the number of
@@ -695,7 +511,7 @@ mod tests {
         ] {
             let mut splitter = Splitter::new(PayloadFormat::Lines, 100);
             splitter.feed(input.as_bytes(), |_| Ok(())).unwrap();
-            assert_eq!(splitter.first_fragment, line, "{input}");
+            assert_eq!(splitter.guesses.first_fragment, line, "{input}");
         }
     }
 }

@@ -1,0 +1,106 @@
+//! Splits CSV into rows, which may have line breaks within their quotes.
+
+use super::{FollowedBy, Splitter};
+use crate::input::csv::{Delimiters, RowScan};
+use crate::input::line_shapes::LineDoubt;
+
+/// What a [`Splitter`] remembers from one row to the next.
+#[derive(Debug)]
+pub(super) struct RowState {
+    /// The delimiters that the next row may have.
+    delimiters: Delimiters,
+    /// The scan of the row whose end hasn't come yet.
+    pub(super) pending: RowScan,
+    /// Whether the last row has ended with a CR, whose LF may still come.
+    follows_cr: bool,
+}
+
+impl Default for RowState {
+    fn default() -> Self {
+        Self {
+            delimiters: Delimiters::ALL,
+            pending: RowScan::new(Delimiters::ALL),
+            follows_cr: false,
+        }
+    }
+}
+
+impl Splitter {
+    /// Passes each complete CSV row of `buffer` to `take`, and returns the number of bytes
+    /// consumed.
+    pub(super) fn take_rows<'a>(
+        &mut self,
+        buffer: &'a [u8],
+        followed_by: FollowedBy,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
+    ) -> Result<usize, String> {
+        let mut rest = buffer;
+        while let Some((&first_byte, after_first_byte)) = rest.split_first() {
+            let follows_cr = std::mem::take(&mut self.rows.follows_cr);
+            if follows_cr && first_byte == b'\n' {
+                rest = after_first_byte;
+                continue;
+            }
+
+            let mut scan = RowScan::new(self.rows.delimiters);
+            let end = scan.find_end(rest);
+            let (row, after_row) = rest.split_at(end.unwrap_or(rest.len()));
+            if row.len() > self.max_bytes {
+                return Err(self.refuse_long_row(row));
+            }
+            if end.is_none() && followed_by == FollowedBy::MoreInput {
+                self.rows.pending = scan;
+                break;
+            }
+            if scan.is_quoted {
+                return Err(self.refuse_open_quote(&scan, "that never closes"));
+            }
+            if scan.has_runaway_quote {
+                return Err(self.refuse_open_quote(&scan, "that runs into a later row"));
+            }
+
+            self.take_row(row, &scan, take)?;
+            self.rows.follows_cr = after_row.starts_with(b"\r");
+            rest = after_row.get(1..).unwrap_or_default();
+        }
+        Ok(buffer.len() - rest.len())
+    }
+
+    /// Passes a whole row to `take`, unless it is empty. Spaces or tabs alone are a row.
+    fn take_row<'a>(
+        &mut self,
+        row: &'a [u8],
+        scan: &RowScan,
+        take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
+    ) -> Result<(), String> {
+        if row.is_empty() {
+            self.count_blank_line();
+            return Ok(());
+        }
+        take(row, self.guesses.doubt_about_row(row)?)?;
+        self.guesses.warn_of_row(row, self.next_number);
+        self.count_record();
+        self.next_number += scan.line_breaks;
+        self.rows.delimiters = scan.next_delimiters();
+        Ok(())
+    }
+
+    /// The problem of a row that is too long for a message. Only the bytes up to the limit count,
+    /// so that the size of the chunks changes nothing.
+    pub(super) fn refuse_long_row(&mut self, row: &[u8]) -> String {
+        let max_bytes = self.max_bytes;
+        let mut scan = RowScan::new(self.rows.delimiters);
+        scan.find_end(&row[..=max_bytes]);
+        if scan.is_quoted {
+            let how = format!("that doesn't close within the {max_bytes} bytes of a message");
+            return self.refuse_open_quote(&scan, &how);
+        }
+        format!("begins a row that is longer than a message may be, {max_bytes} bytes")
+    }
+
+    /// The problem of a quote that stays open. Moves on to the quote's line, which the error names.
+    fn refuse_open_quote(&mut self, scan: &RowScan, how: &str) -> String {
+        self.next_number += scan.line_breaks_before_quote;
+        format!("has a quote {how}; close it, and write a quote within a field as \"\"")
+    }
+}
