@@ -3,7 +3,7 @@
 //! The quotes are those of RFC 4180, and a quote in the middle of a field is text. A CSV parser
 //! isn't used, because it needs the delimiter in advance, and a title may come before the header.
 
-use memchr::memchr_iter;
+use memchr::{memchr_iter, memrchr};
 
 /// A set of the bytes that may separate fields: the comma, the semicolon and the tab.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -157,30 +157,51 @@ enum Quoted {
 
 /// Whether a line of unknown kind seems to end within a quoted field of CSV. Logs and JSON also
 /// have quotes after a comma or a semicolon, but those close a phrase.
+///
+/// The guess covers dialects that we don't read: `|` as delimiter, a space after the delimiter, and
+/// `\"` within a field.
 pub(super) fn seems_cut(line: &[u8]) -> bool {
-    if matches!(
-        line,
-        [b'{' | b'[', b'"', ..] | [b'[', b'{' | b'[', b'"', ..]
-    ) {
+    // The last quote of a cut row opens a field, or is escaped. That rules out most lines quickly.
+    let Some(last) = memrchr(b'"', line) else {
+        return false;
+    };
+    let is_escaped = matches!(line[..last], [.., b'"' | b'\\']);
+    if !is_escaped && !is_start_of_field(&line[..last]) {
         return false;
     }
 
     let mut open = None;
     let mut last_closed = None;
     for offset in memchr_iter(b'"', line) {
-        let previous_byte = line[..offset].last().copied();
-        match (open, previous_byte) {
-            (Some(Quoted::Phrase), Some(b'\\')) => {}
+        let before = &line[..offset];
+        let ends_field = line.get(offset + 1).is_none_or(|byte| is_delimiter(*byte));
+        match (open, before) {
+            (Some(Quoted::Phrase), [.., b'\\']) => {}
+            // By RFC 4180, a field may end with a backslash.
+            (Some(Quoted::Field), [.., b'\\']) if !ends_field => {}
             (Some(_), _) => last_closed = open.take(),
-            (None, None) => open = Some(Quoted::Field),
-            (None, Some(byte)) if Delimiters::ALL.contains(byte) => open = Some(Quoted::Field),
-            (None, Some(b'"')) => open = last_closed,
+            (None, _) if is_start_of_field(before) => open = Some(Quoted::Field),
+            (None, [.., b'"']) => open = last_closed,
+            // The line has JSON, which a logger may have truncated.
+            (None, [.., b'[' | b'{']) => return false,
             // Such a quote opens nothing, as in `5" nail`.
-            (None, Some(byte)) if byte.is_ascii_alphanumeric() => last_closed = None,
-            (None, Some(_)) => open = Some(Quoted::Phrase),
+            (None, [.., byte]) if byte.is_ascii_alphanumeric() => last_closed = None,
+            (None, _) => open = Some(Quoted::Phrase),
         }
     }
     open == Some(Quoted::Field)
+}
+
+/// Whether a field of some dialect may begin after this beginning of a line.
+fn is_start_of_field(before: &[u8]) -> bool {
+    match before {
+        [] => true,
+        [.., byte, b' '] | [.., byte] => is_delimiter(*byte),
+    }
+}
+
+fn is_delimiter(byte: u8) -> bool {
+    byte == b'|' || Delimiters::ALL.contains(byte)
 }
 
 #[cfg(test)]
@@ -218,6 +239,9 @@ mod tests {
             "1\t\"two",
             r#"5" nail,"two"#,
             r#"{7},"two"#,
+            r#"1, "two"#,
+            r#"1|"two"#,
+            r#"1,"say \"hi\" and"#,
         ] {
             assert!(seems_cut(line.as_bytes()), "{line}");
         }
@@ -230,6 +254,9 @@ mod tests {
             r#"["a","b\""]"#,
             r#"{"a":1,"b"#,
             r#"WARN unexpected "token"#,
+            r#"app: got ["a","b..."#,
+            r#"1,"C:\",2,"D:\""#,
+            r#"a | "b" | "c, ""#,
         ] {
             assert!(!seems_cut(line.as_bytes()), "{line}");
         }
