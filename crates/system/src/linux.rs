@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
+use rustix::thread::{CpuSet, sched_getaffinity};
 use rustix::time::ClockId;
 
 use crate::portable;
@@ -52,19 +53,10 @@ fn status_bytes(field: &str) -> Option<u64> {
 
 /// The numbers of the processors that the calling thread may run on, as `taskset` or a cpuset
 /// limits them.
-#[allow(unsafe_code, reason = "rustix has it only with a further feature")]
 pub fn allowed_processors() -> Option<Vec<usize>> {
-    let bytes = size_of::<libc::cpu_set_t>();
-    // SAFETY: zeroes are a valid `cpu_set_t`, the call only fills it in, and it has a bit for each
-    // number that is looked up.
-    unsafe {
-        let mut set: libc::cpu_set_t = std::mem::zeroed();
-        if libc::sched_getaffinity(0, bytes, &mut set) != 0 {
-            return None;
-        }
-        let numbers = (0..8 * bytes).filter(|&number| libc::CPU_ISSET(number, &set));
-        Some(numbers.collect())
-    }
+    let set = sched_getaffinity(None).ok()?;
+    let numbers = (0..CpuSet::MAX_CPU).filter(|&number| set.is_set(number));
+    Some(numbers.collect())
 }
 
 /// Sets the nice value of the calling thread alone.
