@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::support::common::TestStore;
 use crate::support::common::objects::put_bytes;
+use crate::support::contents::keys;
 use crate::support::harness::Finished;
 use crate::support::messages::LONG_LEASE;
 use crate::support::tables::s3mq_on;
@@ -39,4 +40,26 @@ async fn a_cut_cursor_hides_no_other_subscription_and_its_remedy_loses_nothing()
 
     store.delete(&key).await;
     assert_eq!(receive(store, "billing").exits(0).stdout, "a\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stats_notices_each_cut_object_of_a_subscription() {
+    let store = &TestStore::embedded().await;
+    let send = s3mq_on(store, "send --lake-path t").stdin_of("a\n");
+    send.run().exits(0);
+    receive(store, "billing").exits(0);
+
+    let mut keys = keys(store).await;
+    keys.retain(|key| key.contains("/subscriptions/"));
+    assert!(keys.len() > 1, "{keys:?}");
+    for key in keys {
+        let key = Path::from(key);
+        let whole = store.get(&key).await;
+        put_bytes(store, &key, whole.slice(..whole.len() - 1)).await;
+
+        let stats = s3mq_on(store, "stats --lake-path t").run();
+        let error = stats.exits(1).errors();
+        assert!(error.contains(&format!("{key}: this object is damaged")));
+        put_bytes(store, &key, whole).await;
+    }
 }

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join};
 use object_store::ObjectStore;
 use object_store::path::Path;
 use uuid::Uuid;
@@ -64,6 +64,14 @@ pub(super) async fn register(lake: &Lake, name: &SubscriptionName) -> Result<(),
         .read_or_fence(SubscriptionState::default())
         .await
         .map(drop)
+}
+
+/// Fails if the registration or the change marker is damaged, since consumers read both.
+pub(super) async fn check_markers(lake: &Lake, name: &SubscriptionName) -> Result<(), CoreError> {
+    let registration = member_object(lake, name, REGISTRATION);
+    let change_marker = change_marker(lake, name);
+    try_join(registration.read(), change_marker.read()).await?;
+    Ok(())
 }
 
 async fn keys(lake: &Lake, directory: &Path) -> object_store::Result<Vec<Path>> {

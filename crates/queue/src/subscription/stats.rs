@@ -7,7 +7,7 @@ use super::SubscriptionType;
 use super::backlog::BacklogCounter;
 use super::binding::corrected_state;
 use super::cursor::Cursor;
-use super::directory::{SavedSubscription, count_unassigned, read};
+use super::directory::{SavedSubscription, check_markers, count_unassigned, read};
 use super::known_commit::KnownCommit;
 use super::state::SubscriptionState;
 use crate::consume::position::Position;
@@ -83,6 +83,13 @@ impl SubscriptionMonitor {
             saved.consumers += count_unassigned(&self.lake, &self.name, &saved.state).await?;
             self.stats_of(saved).await
         })
+    }
+
+    /// Like [`Self::stats`], and fails if any object is damaged that a consumer would read.
+    pub(crate) async fn checked_stats(&mut self) -> Result<SubscriptionStats, CoreError> {
+        let stats = self.stats().await?;
+        check_markers(&self.lake, &self.name).await?;
+        Ok(stats)
     }
 
     /// Counts only the backlog, for metrics. Unlike `stats`, this needs no LIST, which S3 bills

@@ -125,9 +125,9 @@ impl Inbox {
 pub struct Monitor(SubscriptionMonitor);
 
 impl Monitor {
-    /// The subscription's state now.
+    /// The subscription's state now. Fails if one of its objects is damaged.
     pub async fn stats(&mut self) -> Result<SubscriptionStats, Error> {
-        Ok(self.0.stats().await?)
+        Ok(self.0.checked_stats().await?)
     }
 
     /// How many committed messages aren't acknowledged.
