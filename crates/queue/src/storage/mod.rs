@@ -290,26 +290,23 @@ impl Store {
         }
     }
 
-    /// Runs requests of delta-rs's kernel, which goes on even if some of them fail. Fails with the
-    /// length of the outage if the store answers nothing for the stall timeout.
+    /// Runs work of delta-rs's kernel, which goes on even if some of its requests fail. Fails with
+    /// the length of the outage once any request has reached the stall timeout. The time in which
+    /// the kernel only computes is no outage.
     pub(crate) async fn unless_stalled<T>(
         &self,
-        what: impl Fn() -> String,
-        requests: impl Future<Output = T>,
+        work: impl Future<Output = T>,
     ) -> Result<T, Duration> {
-        let availability = self.availability();
-        let timeout = self.config.stall_timeout;
-        let _waiting = availability.begin_request();
+        let mut last_stall = self.state.last_stall.subscribe();
         let done = tokio::select! {
             biased;
-            done = requests => done,
-            outage = retry::wait_for_stall(availability, timeout, what) => return Err(outage),
+            done = work => done,
+            _ = last_stall.changed() => return Err(*last_stall.borrow()),
         };
-        let outage = availability.outage();
-        if outage >= timeout {
+        if last_stall.has_changed().unwrap_or(false) {
             // The last request failed because of the outage, but the kernel doesn't always pass
             // that error on.
-            return Err(outage);
+            return Err(*last_stall.borrow());
         }
         Ok(done)
     }

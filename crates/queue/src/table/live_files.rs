@@ -117,7 +117,7 @@ pub(crate) async fn timed_live_files(
 pub(crate) async fn fold_live_files<T: Default + Send + 'static>(
     lake: &Lake,
     version: u64,
-    add: fn(&mut T, TimedFile),
+    add: impl Fn(&mut T, TimedFile) + Send + 'static,
 ) -> Result<T, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let task_lake = lake.clone();
@@ -132,7 +132,7 @@ pub(crate) async fn fold_live_files<T: Default + Send + 'static>(
     });
     let joined = lake
         .store()
-        .unless_stalled(what, task)
+        .unless_stalled(task)
         .await
         .map_err(|outage| lake.stalled(what(), outage))?;
     joined?.map_err(|error| lake.failed(what(), &*error))
@@ -243,7 +243,7 @@ pub(crate) async fn survey(lake: &Lake, table: &OpenedTable) -> Result<Survey, C
     });
     let joined = lake
         .store()
-        .unless_stalled(what, task)
+        .unless_stalled(task)
         .await
         .map_err(|outage| lake.stalled(what(), outage))?;
     match joined? {

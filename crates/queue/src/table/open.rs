@@ -95,7 +95,7 @@ pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<OpenedTable, CoreError>>
 async fn open_unboxed(lake: &Lake) -> Result<OpenedTable, CoreError> {
     let requested_at = BootInstant::now();
     let what = || format!("opening the table at {}", lake.describe());
-    let latest = lake.store().unless_stalled(what, latest_state(lake)).await;
+    let latest = lake.store().unless_stalled(latest_state(lake)).await;
     let latest = latest.map_err(|outage| lake.stalled(what(), outage))?;
     if latest.as_ref().is_err_and(CoreError::is_broken_table) {
         refuse_while_deleting(lake, "open").await?;
@@ -129,7 +129,7 @@ pub(crate) async fn protocol_and_metadata_at(
     let what = || format!("reading version {version} of {}", lake.describe());
     let state = lake
         .store()
-        .unless_stalled(what, state_from_kernel(lake, Some(version)))
+        .unless_stalled(state_from_kernel(lake, Some(version)))
         .await;
     match state.map_err(|outage| lake.stalled(what(), outage))? {
         Ok(state) => Ok(Some((state.protocol, state.metadata))),

@@ -12,6 +12,7 @@ pub(super) mod store_clock;
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use http::header::{AsHeaderName, CONTENT_LENGTH, DATE, SERVER};
 use parking_lot::Mutex;
@@ -64,6 +65,8 @@ pub(super) struct ConnectionState {
     pub(super) downloads: Arc<()>,
     /// Notified whenever a write is refused because the store is full.
     pub(super) full: tokio::sync::watch::Sender<()>,
+    /// The length of the outage after which a request was last given up.
+    pub(super) last_stall: tokio::sync::watch::Sender<Duration>,
     pub(super) hedging: Hedging,
     pub(super) throttle: Throttle,
     pub(super) bandwidth: Bandwidth,

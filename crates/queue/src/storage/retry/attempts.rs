@@ -73,7 +73,10 @@ impl RetryingStore {
             let answer = tokio::select! {
                 biased;
                 answer = request.attempt_and_pause(&mut attempt) => answer?,
-                outage = &mut stall => return Err(request.stalled(outage)),
+                outage = &mut stall => {
+                    self.state.last_stall.send_replace(outage);
+                    return Err(request.stalled(outage));
+                }
             };
             if let Some(answer) = answer {
                 availability.answered();
@@ -277,7 +280,7 @@ impl<'a> Request<'a> {
 
 /// Waits until the store has answered nothing for `timeout`, and returns how long that outage has
 /// lasted. Logs a warning after [`WARN_AFTER`].
-pub(in crate::storage) async fn wait_for_stall(
+async fn wait_for_stall(
     availability: &Availability,
     timeout: Duration,
     request: impl Fn() -> String,

@@ -33,7 +33,6 @@ use object_store::{
 
 pub(crate) use self::absence::poll_options;
 pub(crate) use self::attempts::counting_attempts;
-pub(super) use self::attempts::wait_for_stall;
 pub(crate) use self::backoff::{Backoff, MAX_BACKOFF};
 pub(crate) use self::body::RangeBuffer;
 use self::body::read_body;

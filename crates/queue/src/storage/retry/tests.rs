@@ -233,3 +233,26 @@ async fn a_gateways_404_is_retried_but_not_for_long_at_the_start() {
         assert_eq!(given.load(Ordering::Relaxed), requests);
     }
 }
+
+#[s3mq_testkit::test]
+async fn work_that_sends_no_request_is_no_outage() {
+    let (store, _) = answering(vec![("200 OK", DELETED)]).await;
+    let work = tokio::time::sleep(Duration::from_secs(600));
+
+    assert_eq!(store.unless_stalled(work).await, Ok(()));
+    assert_eq!(store.availability().unanswered(), Duration::ZERO);
+}
+
+#[s3mq_testkit::test]
+async fn work_that_ignores_failed_requests_ends_at_the_first_stall() {
+    let (store, _) = answering(vec![("503 Service Unavailable", "")]).await;
+    let work = async {
+        for _ in 0..10 {
+            let _ = delete(store.clone()).await;
+        }
+    };
+
+    let outage = store.unless_stalled(work).await.unwrap_err();
+    assert_eq!(outage.as_secs(), 20);
+    assert_eq!(s3mq_testkit::elapsed().as_secs(), 20);
+}

@@ -187,7 +187,7 @@ async fn write(
     let what = || format!("the checkpoint of version {version} of {}", lake.describe());
     let joined = lake
         .store()
-        .unless_stalled(what, task)
+        .unless_stalled(task)
         .await
         .map_err(|outage| lake.stalled(what(), outage))?;
 
