@@ -27,8 +27,8 @@ use s3mq_seam::random;
 use super::age::{written_ms, youngest_ms};
 use super::change::MaintenanceProposal;
 use super::commit_order;
+use super::listing::Listing;
 use super::plan::RoundPlan;
-use super::vacuum::{StoredFiles, list_files};
 use crate::blocking::offload;
 use crate::data::columns::{Layout, RowLayout};
 use crate::data::parquet_file::{self, Encoded, Opened};
@@ -80,7 +80,7 @@ pub(super) async fn compact(
     lake: &Lake,
     committer: &mut Committer,
     table: &Table,
-    listing: Option<&StoredFiles>,
+    listing: Option<&Listing>,
     plan: &RoundPlan<'_>,
 ) -> Result<u64, CoreError> {
     let layout = if has_rows(&table.metadata) {
@@ -157,7 +157,7 @@ struct Compaction<'a> {
     lake: &'a Lake,
     committer: &'a mut Committer,
     /// The round's listing of the data files, or else one that is made when it is first needed.
-    listing: Option<Cow<'a, StoredFiles>>,
+    listing: Option<Cow<'a, Listing>>,
     layout: Layout,
     /// The time of the last compacted file, in Unix milliseconds.
     latest_ms: i64,
@@ -241,7 +241,7 @@ impl Compaction<'_> {
     ) -> Result<Vec<CompactedFile>, CoreError> {
         let lake = self.lake;
         if self.listing.is_none() && fetched.iter().any(FetchOutcome::is_unreadable) {
-            self.listing = Some(Cow::Owned(list_files(lake).await?));
+            self.listing = Some(Cow::Owned(Listing::read(lake).await?));
         }
         let listing = self.listing.as_deref();
         let youngest_ms = youngest_fetched_ms(lake, listing, batches, &fetched).await?;
@@ -325,14 +325,14 @@ fn fail_if_many_refused(batches: &[&LiveFile], fetched: &[FetchOutcome]) -> Resu
 /// safety margin would date the merged files after other clients' later appends.
 async fn youngest_fetched_ms(
     lake: &Lake,
-    listing: Option<&StoredFiles>,
+    listing: Option<&Listing>,
     batches: &[&LiveFile],
     fetched: &[FetchOutcome],
 ) -> Result<i64, CoreError> {
     let mut served = Vec::new();
     let mut unread_ms = 0;
     for (&file, fetched) in batches.iter().zip(fetched) {
-        let listed_ms = listing.and_then(|listing| listing.get(&file.path).copied());
+        let listed_ms = listing.and_then(|listing| listing.stored_ms(&file.path));
         let written_ms = match (fetched, listed_ms) {
             (FetchOutcome::Intact(_) | FetchOutcome::Large(_), _) => {
                 served.push(file);

@@ -27,7 +27,7 @@ pub(super) struct Cutoffs {
 }
 
 impl Cutoffs {
-    fn by_age(options: &RetentionOptions, now_ms: i64) -> Self {
+    pub(super) fn by_age(options: &RetentionOptions, now_ms: i64) -> Self {
         let expires_ms = now_ms - options.retention.as_millis() as i64;
         Self {
             messages_ms: expires_ms,

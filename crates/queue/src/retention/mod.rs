@@ -37,6 +37,7 @@ mod change;
 mod commit_order;
 mod compaction;
 mod cutoffs;
+mod listing;
 mod log_cleanup;
 mod plan;
 pub(crate) mod preview;
@@ -56,7 +57,7 @@ use self::append_only::open_for_removal;
 use self::change::{commit_nothing, expire};
 use self::compaction::compact;
 use self::cutoffs::Cutoffs;
-use self::plan::RoundPlan;
+use self::plan::{RoundPlan, Selection};
 pub(crate) use self::rounds::RetentionTask;
 use self::table_files::TableFiles;
 use self::vacuum::Vacuum;
@@ -218,10 +219,11 @@ async fn round(
         make_checkpoint_without(lake, opened.version, checkpoint_options.clone(), is_deleted).await;
     made?;
     let checked_version = check_for_gaps(lake, previous, checkpoint_version, opened.version).await;
-    let files = TableFiles::read(lake, opened.version).await?;
+    let selection = Selection::new(options, now_ms);
+    let (files, selected) = TableFiles::read(lake, opened.version, selection).await?;
 
     let cutoffs = Cutoffs::for_round(lake, &opened, options, now_ms).await?;
-    let plan = RoundPlan::new(lake, opened.version, &files.live, &cutoffs, options).await?;
+    let plan = RoundPlan::new(lake, opened.version, &selected.live, &cutoffs, options).await?;
     let mut committer = Committer::for_maintenance(lake, &opened);
     expire(
         lake,
@@ -240,7 +242,9 @@ async fn round(
 
     if committer.tip() == opened.version
         && let Some(newest_entry_ms) = lake.written_ms(&lake.entry_key(opened.version)).await?
-        && vacuum.needs_newer_entry(&files, newest_entry_ms)
+        && vacuum
+            .needs_newer_entry(lake, &files, newest_entry_ms)
+            .await?
     {
         commit_nothing(lake, &mut committer).await?;
     }
@@ -248,8 +252,8 @@ async fn round(
     // Without a new checkpoint, each query would replay the addition and the removal of every
     // merged file. A checkpoint is kept for as long as the log, so a few files among many aren't
     // worth one.
-    let named_files = (files.live.len() + files.removed.len()) as u64;
-    let is_worth_a_checkpoint = compacted_files > named_files / 20;
+    let is_worth_a_checkpoint = compacted_files > selected.named_files / 20;
+    drop(selected);
     let deleted = delete_old(
         lake,
         &opened,
@@ -334,7 +338,7 @@ async fn delete_old(
     lake: &Lake,
     table: &OpenedTable,
     files: TableFiles,
-    vacuum: &Vacuum,
+    vacuum: &Arc<Vacuum>,
     known_ms: i64,
     expires_ms: i64,
     previous: Option<LastRound>,
@@ -346,7 +350,7 @@ async fn delete_old(
         let committed_ms =
             log_cleanup::first_commit_ms(lake, cleaned.versions.end..=table.version).await?;
         let before_ms = oldest_ms.min(known_ms).min(committed_ms);
-        data_files = vacuum.delete_unused(lake, files, before_ms).await?;
+        data_files = vacuum.delete_unused(lake, &files, before_ms).await?;
     }
     Ok(DeletedCounts {
         log_files: cleaned.deleted_files,
@@ -362,13 +366,14 @@ async fn make_room_and_fail<T>(
     table: &OpenedTable,
     options: &RetentionOptions,
 ) -> Result<T, CoreError> {
-    let cutoffs = Cutoffs::for_round(lake, table, options, lake.store().now_ms()).await?;
+    let now_ms = lake.store().now_ms();
+    let cutoffs = Cutoffs::for_round(lake, table, options, now_ms).await?;
     let mut deleted = DeletedCounts::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
-        let vacuum = Vacuum::with_listing(lake, options.deleted_file_retention).await?;
-        let files = TableFiles::read(lake, version).await?;
+        let vacuum = Arc::new(Vacuum::with_listing(lake, options.deleted_file_retention).await?);
+        let (files, _) = TableFiles::read(lake, version, Selection::new(options, now_ms)).await?;
         deleted = delete_old(lake, table, files, &vacuum, known_ms, cutoffs.log_ms, None).await?;
     }
     let problem = format!(

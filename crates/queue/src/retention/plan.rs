@@ -9,17 +9,42 @@ use super::{RetentionOptions, compaction};
 use crate::error::CoreError;
 use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
+use crate::table::key_forms::is_data_file;
+
+/// Which files of a table a plan needs. All others stay as they are.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Selection {
+    /// No file expires that was committed at this time or later, in Unix milliseconds.
+    young_from_ms: i64,
+    compacts: bool,
+}
+
+impl Selection {
+    pub(super) fn new(options: &RetentionOptions, now_ms: i64) -> Self {
+        Self {
+            young_from_ms: Cutoffs::by_age(options, now_ms).messages_ms,
+            compacts: options.compact,
+        }
+    }
+
+    /// Another client's file is always included, since it may hold older files back.
+    pub(super) fn includes(self, path: &str, committed_ms: i64) -> bool {
+        self.compacts || committed_ms < self.young_from_ms || !is_data_file(path)
+    }
+}
 
 pub(super) struct RoundPlan<'a> {
     /// The files that leave the table, the oldest first.
     pub expired: Vec<&'a LiveFile>,
+    /// The selected files that stay.
     pub kept: Vec<&'a LiveFile>,
     /// The groups of kept files that are compacted, each by one commit.
     pub merges: Vec<Vec<&'a LiveFile>>,
 }
 
 impl<'a> RoundPlan<'a> {
-    /// Plans for the `files` of a `version`, which are sorted with the oldest first. Writes nothing.
+    /// Plans for the [selected](Selection) `files` of a `version`, which are sorted with the oldest
+    /// first. Writes nothing.
     pub(super) async fn new(
         lake: &Lake,
         version: u64,

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::compaction::is_small;
 use super::cutoffs::Cutoffs;
-use super::plan::RoundPlan;
+use super::plan::{RoundPlan, Selection};
 use super::{RetentionOptions, log_cleanup};
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::LiveFile;
@@ -42,6 +42,13 @@ pub struct RoundEffects {
     pub cleaned_messages: u64,
 }
 
+/// The data files of a table, divided by a [`Selection`].
+#[derive(Default)]
+struct Files {
+    selected: Vec<TimedFile>,
+    others: FileTotals,
+}
+
 pub(crate) async fn preview(
     lake: &Lake,
     options: &RetentionOptions,
@@ -53,19 +60,29 @@ pub(crate) async fn preview(
         return Err(lake.obstructed(Obstacle::AppendOnly));
     }
 
-    let cutoffs = Cutoffs::without_writes(lake, &table, options, lake.store().now_ms()).await?;
-    let files = fold_live_files(lake, table.version, Vec::push).await?;
-    let mut oldest_first: Vec<_> = files.iter().map(as_live_file).collect();
+    let now_ms = lake.store().now_ms();
+    let cutoffs = Cutoffs::without_writes(lake, &table, options, now_ms).await?;
+    let selection = Selection::new(options, now_ms);
+    let files = fold_live_files(lake, table.version, move |files: &mut Files, file| {
+        if selection.includes(&file.add.path, file.modified_ms) {
+            files.selected.push(file);
+        } else {
+            files.others.add(&file.add);
+        }
+    })
+    .await?;
+    let mut oldest_first: Vec<_> = files.selected.iter().map(as_live_file).collect();
     oldest_first.sort_by_key(|file| file.committed_ms);
     let plan = RoundPlan::new(lake, table.version, &oldest_first, &cutoffs, options).await?;
     let cleaned_versions = log_cleanup::preview(lake, table.version, cutoffs.log_ms).await?;
 
     let mut preview = RoundPreview {
+        kept: files.others,
         subscriptions_behind: cutoffs.behind,
         ..RoundPreview::default()
     };
     let expired: HashSet<_> = plan.expired.iter().map(|file| &file.path).collect();
-    for file in &files {
+    for file in &files.selected {
         if expired.contains(&file.add.path) {
             preview.expired.add(&file.add);
         } else {

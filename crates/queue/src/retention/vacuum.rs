@@ -15,21 +15,24 @@
 //! - files that another client, or a release up to 0.1.6, removed from the table
 //! - all files, if `--deleted-file-retention` is 7 days or more
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use object_store::path::Path;
 use s3mq_seam::scaled;
 
-use super::table_files::TableFiles;
+use super::listing::Listing;
+use super::table_files::{Problem, TableFiles};
+use crate::blocking::offload;
 use crate::error::CoreError;
 use crate::log::LONG_LOG;
 use crate::log::action_columns::Removal;
 use crate::log::cleaned::{Vacuumed, last_vacuum, note_vacuum};
 use crate::log::lake::Lake;
 use crate::table::key_forms::is_data_file;
-use crate::table::objects::{delete_all, list};
+use crate::table::objects::delete_all;
 
 /// How often the data files of an old table are listed.
 pub(super) const LISTING_INTERVAL: Duration = Duration::from_secs(86_400);
@@ -37,31 +40,11 @@ pub(super) const LISTING_INTERVAL: Duration = Duration::from_secs(86_400);
 /// A queue counts as idle after this long without a commit.
 const IDLE_MS: i64 = 60_000;
 
-/// When each of our data files was stored, by its path within the table.
-pub(super) type StoredFiles = HashMap<String, i64>;
-
-/// Lists our data files.
-pub(super) async fn list_files(lake: &Lake) -> Result<StoredFiles, CoreError> {
-    // This offset skips the log, whose keys come before those of data files. The name of the data
-    // files' own directory wouldn't do: SeaweedFS leaves out a directory that the offset names.
-    let first = lake.prefix().join("_delta_log~");
-    let mut listing = list(lake, Some(&first));
-    let mut stored = StoredFiles::new();
-    while let Some(object) = listing.next().await {
-        let object = object.map_err(|error| lake.failed_list(&error))?;
-        let path = lake.relative(&object.location);
-        if is_data_file(&path) {
-            stored.insert(path, object.last_modified.timestamp_millis());
-        }
-    }
-    Ok(stored)
-}
-
 /// One round's deletion of data files. Times are Unix milliseconds of the store's clock.
 #[derive(Debug)]
 pub(super) struct Vacuum {
     /// `None` if this round goes by the `remove` actions.
-    pub listing: Option<StoredFiles>,
+    pub listing: Option<Listing>,
     /// What the previous round has noted, if this round relies on that.
     previous: Option<Vacuumed>,
     /// Whether this round notes its work for the next round.
@@ -94,7 +77,7 @@ impl Vacuum {
         {
             vacuum.previous = Some(previous);
         } else {
-            vacuum.listing = Some(list_files(lake).await?);
+            vacuum.listing = Some(Listing::read(lake).await?);
         }
         Ok(vacuum)
     }
@@ -102,7 +85,7 @@ impl Vacuum {
     /// A vacuum that lists the data files in any case, and needs no room in the store.
     pub(super) async fn with_listing(lake: &Lake, grace: Duration) -> Result<Self, CoreError> {
         let mut vacuum = Self::new(lake, grace);
-        vacuum.listing = Some(list_files(lake).await?);
+        vacuum.listing = Some(Listing::read(lake).await?);
         Ok(vacuum)
     }
 
@@ -124,7 +107,7 @@ impl Vacuum {
             return false;
         }
         match &self.listing {
-            Some(listing) => !listing.contains_key(path),
+            Some(listing) => listing.stored_ms(path).is_none(),
             None => self.previous.is_some_and(|done| done.includes(removal)),
         }
     }
@@ -136,22 +119,54 @@ impl Vacuum {
     /// Whether the log needs a newer entry than that of `newest_entry_ms`, so that a file can ever
     /// be deleted. [`Self::delete_unused`] waits until the log's oldest entry is a grace period
     /// younger than the file, and an idle queue gets no such entry by itself.
-    pub(super) fn needs_newer_entry(&self, files: &TableFiles, newest_entry_ms: i64) -> bool {
+    pub(super) async fn needs_newer_entry(
+        self: &Arc<Self>,
+        lake: &Lake,
+        files: &TableFiles,
+        newest_entry_ms: i64,
+    ) -> Result<bool, CoreError> {
         if self.began_ms - newest_entry_ms < IDLE_MS {
-            return false;
+            return Ok(false);
         }
         // An entry that is written now helps the files that were stored in this time.
         let helped = newest_entry_ms - self.grace_ms..self.began_ms - self.grace_ms;
+        self.search(lake, files, move |vacuum, files| {
+            vacuum.has_file_stored_in(files, &helped)
+        })
+        .await
+    }
+
+    fn has_file_stored_in(
+        &self,
+        files: &TableFiles,
+        times_ms: &Range<i64>,
+    ) -> Result<bool, Problem> {
         if let Some(listing) = &self.listing {
-            return listing.values().any(|stored_ms| helped.contains(stored_ms));
+            return Ok(listing.has_file_stored_in(times_ms));
         }
-        let live = files.live.iter().map(|file| file.committed_ms);
-        let removed = files
-            .removed
-            .iter()
-            .filter_map(|file| file.removal.stored_by_ms);
-        live.chain(removed)
-            .any(|stored_ms| helped.contains(&stored_ms))
+        let mut has_file = false;
+        files.visit_live(|_, committed_ms| has_file |= times_ms.contains(&committed_ms))?;
+        files.visit_removed(|_, removal| {
+            has_file |= removal
+                .stored_by_ms
+                .is_some_and(|ms| times_ms.contains(&ms));
+        })?;
+        Ok(has_file)
+    }
+
+    /// Runs work that goes through all files. It may take many seconds, during which the runtime
+    /// has to renew the lease and to serve the producer.
+    async fn search<T: Send + 'static>(
+        self: &Arc<Self>,
+        lake: &Lake,
+        files: &TableFiles,
+        work: impl FnOnce(&Self, &TableFiles) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, CoreError> {
+        let bytes = files.bytes() + self.listing.as_ref().map_or(0, Listing::bytes);
+        let vacuum = self.clone();
+        let shared_files = files.clone();
+        let found = offload(bytes, move || work(&vacuum, &shared_files)).await?;
+        found.map_err(|problem| files.unreadable(lake, problem))
     }
 
     /// Deletes the unused files, and returns their number. A file is unused if all of this holds:
@@ -160,16 +175,20 @@ impl Vacuum {
     /// - It was stored more than the grace period before `oldest_ms`, the time of the log's oldest
     ///   entry. A file is committed within that period or never, so no remaining entry adds it.
     pub(super) async fn delete_unused(
-        &self,
+        self: &Arc<Self>,
         lake: &Lake,
-        files: TableFiles,
+        files: &TableFiles,
         oldest_ms: i64,
     ) -> Result<u64, CoreError> {
         let stored_before_ms = oldest_ms - self.grace_ms;
-        let mut unused = self.unused_keys(lake, &files, stored_before_ms);
-        // The keys are sorted, so that the requests don't depend on the order of a hash map.
-        unused.sort_unstable();
-        let deleted = delete_all(lake, stream::iter(unused).map(Ok).boxed()).await?;
+        let unused = self
+            .search(lake, files, move |vacuum, files| {
+                vacuum.unused_paths(files, stored_before_ms)
+            })
+            .await?;
+        let prefix = lake.prefix().clone();
+        let keys = stream::iter(unused).map(move |path| Ok(prefix.join(&path)));
+        let deleted = delete_all(lake, keys.boxed()).await?;
 
         if self.writes_note && (deleted > 0 || self.listing.is_some()) {
             let vacuumed = Vacuumed {
@@ -182,47 +201,59 @@ impl Vacuum {
         Ok(deleted)
     }
 
-    /// The keys that [`Self::delete_unused`] deletes, in any order.
-    fn unused_keys(&self, lake: &Lake, files: &TableFiles, stored_before_ms: i64) -> Vec<Path> {
-        let mut used: HashSet<_> = files.live.iter().map(|file| name(&file.path)).collect();
-        for file in &files.removed {
-            if self.is_in_grace(file.removal) {
-                used.insert(name(&file.path));
-            }
+    /// The paths of the files that [`Self::delete_unused`] deletes.
+    fn unused_paths(
+        &self,
+        files: &TableFiles,
+        stored_before_ms: i64,
+    ) -> Result<Vec<String>, Problem> {
+        let old_paths = match &self.listing {
+            Some(listing) => listing.paths_stored_before(stored_before_ms).collect(),
+            None => self.removed_paths_stored_before(files, stored_before_ms)?,
+        };
+        if old_paths.is_empty() {
+            return Ok(Vec::new());
         }
 
-        let stored = match &self.listing {
-            Some(listing) => listing,
-            None => &self.removed_and_stored(files),
-        };
-        let mut unused = Vec::new();
-        for (path, stored_ms) in stored {
-            if *stored_ms < stored_before_ms && !used.contains(&name(path)) {
-                unused.push(lake.prefix().join(path));
+        let mut unused: HashMap<_, _> = old_paths.iter().map(|path| (name(path), path)).collect();
+        files.visit_live(|path, _| {
+            unused.remove(name(path));
+        })?;
+        files.visit_removed(|path, removal| {
+            if self.is_in_grace(removal) {
+                unused.remove(name(path));
             }
-        }
-        unused
+        })?;
+
+        // The paths are sorted, so that the requests don't depend on the order of a hash map.
+        let mut paths: Vec<_> = unused.into_values().cloned().collect();
+        paths.sort_unstable();
+        Ok(paths)
     }
 
-    /// Takes the place of a listing: the removed files whose grace period is over and that aren't
-    /// deleted yet, each with the latest time at which it may have been stored.
-    fn removed_and_stored(&self, files: &TableFiles) -> StoredFiles {
-        let mut stored = StoredFiles::new();
-        for file in &files.removed {
-            if let Some(stored_by_ms) = file.removal.stored_by_ms
-                && !self.is_in_grace(file.removal)
-                && is_data_file(&file.path)
-                && !self.is_deleted(&file.path, file.removal)
+    /// Takes the place of a listing: the removed files that were surely stored before this time,
+    /// whose grace period is over, and that aren't deleted yet.
+    fn removed_paths_stored_before(
+        &self,
+        files: &TableFiles,
+        before_ms: i64,
+    ) -> Result<Vec<String>, Problem> {
+        let mut paths = Vec::new();
+        files.visit_removed(|path, removal| {
+            if removal.stored_by_ms.is_some_and(|ms| ms < before_ms)
+                && !self.is_in_grace(removal)
+                && is_data_file(path)
+                && !self.is_deleted(path, removal)
             {
-                stored.insert(file.path.clone(), stored_by_ms);
+                paths.push(path.to_owned());
             }
-        }
-        stored
+        })?;
+        Ok(paths)
     }
 }
 
 /// Files are compared by name, since the log may have a file's whole URI. The name is unique, and
 /// has no characters that are encoded there.
-fn name(path: &str) -> Option<&str> {
-    path.rsplit('/').next()
+fn name(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(_, name)| name)
 }

@@ -49,7 +49,7 @@ pub(super) fn form_of(key: &str) -> Form<'_> {
     if let Some(table) = table_of_announced(key) {
         return Form::Ours(table);
     }
-    if is_part_name(name) {
+    if id_of_part(name).is_some() {
         Form::Ours(directory)
     } else {
         Form::Foreign
@@ -85,15 +85,13 @@ fn is_number(text: &str) -> bool {
 
 /// Whether a key, relative to a table's directory, is that of one of our data files.
 pub(crate) fn is_data_file(key: &str) -> bool {
-    is_part_name(key) || table_of_announced(key) == Some("")
+    id_of_part(key).is_some() || table_of_announced(key) == Some("")
 }
 
-/// Whether a name has the form `part-UUID.parquet`. Our data files have such names, unless they are
-/// announced for a group commit.
-fn is_part_name(name: &str) -> bool {
-    name.strip_prefix("part-")
-        .and_then(|name| name.strip_suffix(".parquet"))
-        .is_some_and(is_uuid)
+/// The id in a name of the form `part-UUID.parquet`. Our data files have such names, unless they
+/// are announced for a group commit.
+pub(crate) fn id_of_part(name: &str) -> Option<Uuid> {
+    parse_uuid(name.strip_prefix("part-")?.strip_suffix(".parquet")?)
 }
 
 /// The directory of a key whose name has the form in which delta-rs names its data files:
@@ -111,9 +109,16 @@ pub(super) fn directory_of_deltalake_file(key: &str) -> Option<&str> {
     }
 }
 
-/// Whether the text is a UUID in the only form that we write: lower case, with hyphens.
 fn is_uuid(text: &str) -> bool {
-    Uuid::try_parse(text).is_ok_and(|id| id.hyphenated().to_string() == text)
+    parse_uuid(text).is_some()
+}
+
+/// Parses a UUID in the only form that we write: lower case, with hyphens.
+fn parse_uuid(text: &str) -> Option<Uuid> {
+    let id = Uuid::try_parse(text).ok()?;
+    let mut buffer = Uuid::encode_buffer();
+    let written = id.hyphenated().encode_lower(&mut buffer);
+    (written == text).then_some(id)
 }
 
 #[cfg(test)]
