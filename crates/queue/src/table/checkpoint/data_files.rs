@@ -5,7 +5,7 @@
 //! If a checkpoint lacks a data file, no reader sees that file any more. So this count is compared
 //! with the kernel's before the checkpoint is stored.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 
@@ -65,19 +65,23 @@ impl EntriesRead {
     /// changed by all entries after it. Fails if one of these entries wasn't read.
     pub(super) fn data_files(&self, before: &Base, version: u64) -> Result<usize, UnreadVersion> {
         let log_files = self.log_files.lock();
-        let mut files = before.files.clone();
+        let mut is_live = HashMap::new();
         let mut next = before.version.map_or(0, |version| version + 1);
         while next <= version {
             let log_file = log_files.get(&next).ok_or(UnreadVersion(next))?;
             for change in &log_file.changes {
                 match change {
-                    Change::Add(file) => files.insert(*file),
-                    Change::Remove(file) => files.remove(file),
+                    Change::Add(file) => is_live.insert(*file, true),
+                    Change::Remove(file) => is_live.insert(*file, false),
                 };
             }
             next = log_file.last_version + 1;
         }
-        Ok(files.len())
+
+        let files_before = before.files.iter();
+        let unchanged = files_before.filter(|file| !is_live.contains_key(file));
+        let added = is_live.values().filter(|is_live| **is_live);
+        Ok(unchanged.count() + added.count())
     }
 
     /// Records the changes in a file of the log that covers these versions.
@@ -122,7 +126,8 @@ pub(super) struct Base {
     /// The checkpoint's version; `None` if there is no checkpoint and the log is read from its
     /// beginning.
     version: Option<u64>,
-    files: HashSet<u64>,
+    /// The hashes of the files, each once. A set would take up to three times the memory.
+    files: Vec<u64>,
 }
 
 impl Base {
@@ -140,7 +145,7 @@ impl Base {
             }
         }
 
-        let mut files = HashSet::new();
+        let mut files = Vec::new();
         while let Some(part) = unread_parts.pop() {
             let Some(bytes) = lake.read_file(&part).await? else {
                 return Err(unreadable(&part, "it isn't there"));
@@ -150,13 +155,15 @@ impl Base {
             for batch in batches {
                 let batch = batch.map_err(|error| unreadable(&part, error))?;
                 for (_, path) in paths(&batch, "add") {
-                    files.insert(entries.hash(path));
+                    files.push(entries.hash(path));
                 }
                 for (_, name) in paths(&batch, "sidecar") {
                     unread_parts.push(log.child("_sidecars").join(name));
                 }
             }
         }
+        files.sort_unstable();
+        files.dedup();
         Ok(Self {
             version: segment.checkpoint_version,
             files,
