@@ -2,6 +2,7 @@
 //! only once a table is as old as its retention period. A short run can't measure these costs, so
 //! they are calculated.
 
+mod checkpoints;
 pub(super) mod commits;
 pub(super) mod counted;
 pub(super) mod doubt;
@@ -210,7 +211,7 @@ impl Deployment {
     /// Counts the checkpoint of each round of retention, and the extra ones between rounds. The
     /// producers' regular checkpoints are left out, because they are rare on a table of this age.
     fn checkpoints_at_retention(&self, traffic: &Traffic, retention: Seconds) -> Stored {
-        let rounds = retention.as_f64() / seconds_between_rounds(retention);
+        let rounds = retention.as_f64() / self.seconds_between_rounds(retention);
         let count = rounds * (1.0 + self.extra_checkpoints(traffic, retention).count);
         Stored {
             bytes: count * self.checkpoint_bytes(traffic, retention),
@@ -232,7 +233,8 @@ impl Deployment {
         };
         let commits_per_second = traffic.entries.objects / tables;
         let distance = cost.steady_distance(commits_per_second) as f64;
-        let count = (commits_per_second * seconds_between_rounds(retention) / distance).floor();
+        let count =
+            (commits_per_second * self.seconds_between_rounds(retention) / distance).floor();
         ExtraCheckpoints {
             count,
             covered_entries: count * distance,
@@ -284,7 +286,7 @@ impl Deployment {
             return Load::default();
         };
         let tables = f64::from(self.tables);
-        let pause_seconds = seconds_between_rounds(retention);
+        let pause_seconds = self.seconds_between_rounds(retention);
         let file_lifetime_seconds = retention.as_f64() + DELETED_FILE_RETENTION.as_f64();
 
         let entries_per_second = traffic.entries.objects / tables;
@@ -308,10 +310,13 @@ impl Deployment {
         let rounds_per_second = tables / pause_seconds;
         round.requests() * rounds_per_second
     }
-}
 
-fn seconds_between_rounds(retention: Seconds) -> f64 {
-    RetentionOptions::pause_for(retention.as_duration()).as_secs_f64()
+    fn seconds_between_rounds(&self, retention: Seconds) -> f64 {
+        match self.round_interval {
+            Some(interval) => interval.as_f64(),
+            None => RetentionOptions::pause_for(retention.as_duration()).as_secs_f64(),
+        }
+    }
 }
 
 /// The checkpoints that producers make between two rounds.

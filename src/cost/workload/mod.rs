@@ -72,6 +72,8 @@ pub(crate) struct Deployment {
     /// Whether producers make extra checkpoints if the tables have retention.
     pub(crate) makes_extra_checkpoints: bool,
     pub(crate) retention: Option<Seconds>,
+    /// The time between two rounds of `s3mq maintain`; `None` if the producers run the rounds.
+    pub(crate) round_interval: Option<Seconds>,
     pub(crate) average_rate: Option<Rate>,
     pub(crate) prices: Prices,
     /// The store that charges `prices`; `None` if they are the user's own.
@@ -121,6 +123,7 @@ impl Deployment {
             checkpoint_interval: run.checkpoint_interval,
             makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
             retention: run.retention,
+            round_interval: None,
             average_rate: info.pricing.average_rate,
             prices: info.pricing.prices.clone(),
             priced_store: info.price_basis.priced_store,

@@ -12,7 +12,8 @@ use super::wording::paragraph;
 use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
 use crate::cost::{
-    Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD,
+    Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, PricedTraffic,
+    SMALL_CLUSTER_USD,
 };
 use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
@@ -88,12 +89,7 @@ impl CostFinding {
         let kafka = costs.kafka_cost();
         let gap = self.gap_to(kafka.range().lowest);
         let rival = self.rival();
-        let is_express = costs.store.deployment.priced_store == Some(StoreKind::Express);
-        let zones = if is_express {
-            ", but has only one zone"
-        } else {
-            ""
-        };
+        let zones = self.zone_reservation();
         match cheaper {
             Cheaper::Store => {
                 format!("{store_name} {verb} {at_least}{gap} a month less than {rival}{zones}")
@@ -117,6 +113,15 @@ impl CostFinding {
             }
             Cheaper::DependsOnCluster => "which side is cheaper depends on the cluster".to_owned(),
             Cheaper::TooClose => "the costs are too close to tell which side is cheaper".to_owned(),
+        }
+    }
+
+    /// What follows the claim that the store is cheaper. It is empty unless the store is S3 Express.
+    pub(super) fn zone_reservation(&self) -> &'static str {
+        if self.costs.store.deployment.priced_store == Some(StoreKind::Express) {
+            ", but has only one zone"
+        } else {
+            ""
         }
     }
 
@@ -284,6 +289,16 @@ impl Findings {
                 self.hints.add_about(subject, hint);
             } else {
                 self.details.add_about(subject, format!("on S3, {hint}"));
+            }
+        }
+        if step.bill.is_some()
+            && let Some(costly) =
+                PricedTraffic::of_run(&context.deployment, step).costly_checkpoints()
+        {
+            if context.shows_dollars() {
+                self.conditions.add_about(subject, costly.to_string());
+            } else {
+                self.details.add_about(subject, format!("on S3, {costly}"));
             }
         }
         if let Some(note) = average_rate_note(step, context) {

@@ -6,7 +6,6 @@ use crate::analysis::answer::wording::sentence;
 use crate::analysis::judge::assessment::Decision;
 use crate::cost::{Cheaper, KafkaCost};
 use crate::model::amounts::{dollars, dollars_between};
-use crate::model::store::StoreKind;
 
 impl PlanAnswer<'_> {
     pub(crate) fn headline(&self) -> String {
@@ -67,12 +66,7 @@ impl PlannedRate<'_> {
         let rival = self.finding().rival();
         match cheaper {
             Cheaper::Store => {
-                let is_express = costs.store.deployment.priced_store == Some(StoreKind::Express);
-                let zones = if is_express {
-                    ", but has only one zone"
-                } else {
-                    ""
-                };
+                let zones = self.finding().zone_reservation();
                 format!(
                     "{store} is cheaper for this topic{zones}: {bill} a month, against {lowest} \
                      on {rival}"

@@ -47,6 +47,8 @@ impl PlanAnswer<'_> {
         paragraphs.push(sentence(&basis));
         paragraphs.push(sentence(&featured.workload()));
         if self.shows_dollars {
+            let checkpoints = featured.rate.costs.store.costly_checkpoints();
+            paragraphs.extend(checkpoints.map(|costly| sentence(&costly.to_string())));
             paragraphs.extend(self.resources());
             paragraphs.extend(self.kafka_conditions());
         }
