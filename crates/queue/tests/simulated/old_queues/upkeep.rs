@@ -151,3 +151,50 @@ async fn a_subscription_without_a_backlog_holds_no_message_back() {
     assert_eq!(preview.subscriptions_behind, []);
     assert_eq!(round.expired_files, 1);
 }
+
+/// The end of a stream needs a commit of its own for this (`docs/decisions/0019`).
+#[s3mq_testkit::test]
+async fn a_consumer_that_closes_after_the_last_message_reports_no_loss_when_it_expires() {
+    let table = Table::default();
+    let queue = table.queue().await;
+    let producer = queue.producer().open().await.unwrap();
+    producer.send("first").await.unwrap();
+    producer.close().await.unwrap();
+    let mut subscription = queue.subscription("s").open().await.unwrap();
+    subscription.receive().await.unwrap().ack();
+    subscription.close().await.unwrap();
+
+    for _ in 0..3 {
+        advance(2 * HOUR).await;
+        table.round().await;
+    }
+    assert!(!table.has(&entry(1)));
+
+    let producer = queue.producer().open().await.unwrap();
+    producer.send("second").await.unwrap();
+    producer.close().await.unwrap();
+    let mut subscription = queue.subscription("s").open().await.unwrap();
+    assert_eq!(subscription.receive().await.unwrap().data(), b"second");
+}
+
+/// Plans and benches advise rarer rounds if checkpoints are a large part of the bill.
+#[s3mq_testkit::test]
+async fn daily_rounds_keep_a_24th_of_the_checkpoints_of_hourly_rounds() {
+    let options = RetentionOptions {
+        retention: 365 * 24 * HOUR,
+        ..an_hour()
+    };
+    for (hours_between_rounds, expected) in [(1, 48), (24, 2)] {
+        let table = Table::default();
+        for hour in 1..=48 {
+            table.send("one").await;
+            advance(HOUR).await;
+            if hour % hours_between_rounds == 0 {
+                table.queue().await.maintain(&options).await.unwrap();
+            }
+        }
+        let versions = 0..=table.latest();
+        let checkpoints = versions.filter(|version| table.has(&checkpoint(*version)));
+        assert_eq!(checkpoints.count(), expected);
+    }
+}
