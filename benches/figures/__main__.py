@@ -118,7 +118,7 @@ PARTS = {
     ),
     "floor": Part(
         floor.measure,
-        {MEASUREMENTS: floor.render},
+        {MEASUREMENTS: floor.render, NO_PAGE: floor.render_goals},
         {"seconds": P99_SECONDS, "runs": 1, "nodes": [1, 4], "beside": ""},
         {"nodes": [1]},
     ),

@@ -4,7 +4,7 @@ import json
 from dataclasses import asdict, dataclass
 
 from .beside_kafka import server
-from .markdown import NO_FIGURE, PERCENTILES, command, ms, origin, percentiles, table
+from .markdown import NO_FIGURE, command, ms, ms_above, origin, published_p99_us, table
 from .run import MINIO, Json, Run, latency, verdict, within
 
 RATE = 10_000
@@ -66,26 +66,54 @@ def measure(run: Run) -> Json:
     return {"servers": server("delta"), "rows": rows}
 
 
+def setting_cells(row: Json) -> list[str]:
+    versions = row["preloaded_versions"]
+    store = f"{row['store']}, log of {versions:,} versions" if versions else row["store"]
+    return [store, f"{row['interval_ms']:,} ms"]
+
+
+def latency_cells(ours: Json, library: Json) -> list[str]:
+    """The library's latency, and its difference from ours. Other tables of the page give our own latency."""
+    p99_us = published_p99_us(library)
+    verdicts = library["verdict"]
+    if ours["verdict"] != library["verdict"]:
+        verdicts += f" (s3mq: {ours['verdict']})"
+    return [
+        *setting_cells(library),
+        ms(library["p50_us"]),
+        ms_above(library["p50_us"], ours["p50_us"]),
+        ms(p99_us),
+        ms_above(p99_us, published_p99_us(ours)),
+        verdicts,
+    ]
+
+
+def commit_cells(ours: Json, library: Json, seconds: int) -> list[str]:
+    return [
+        *setting_cells(library),
+        *(f"{row['commits'] / seconds:.1f}" for row in (library, ours)),
+        *(f"{row['lists'] / row['commits']:.1f}" for row in (library, ours)),
+        " to ".join(map(ms, library["aging"])) or NO_FIGURE,
+    ]
+
+
 def render(document: Json) -> list[str]:
-    def cells(row: Json) -> list[str]:
-        versions = row["preloaded_versions"]
-        return [
-            f"{row['store']}, log of {versions:,} versions" if versions else row["store"],
-            f"{row['interval_ms']:,} ms",
-            row["client"],
-            *percentiles(row),
-            f"{row['commits'] / document['seconds']:.1f}",
-            f"{row['lists'] / row['commits']:.1f}",
-            " to ".join(map(ms, row["aging"])) or NO_FIGURE,
-            row["verdict"],
-        ]
+    seconds = document["seconds"]
+    our_rows, library_rows = ([row for row in document["rows"] if row["client"] == name] for name in CLIENTS)
+    latencies, commits = [], []
+    for ours, library in zip(our_rows, library_rows, strict=True):
+        latencies.append(latency_cells(ours, library))
+        commits.append(commit_cells(ours, library, seconds))
 
     first = document["rows"][0]
     setting = Setting(first["store"], first["interval_ms"])
-    columns = ["store", "commit interval", "client", *PERCENTILES, "commits/s", "LISTs per commit"]
+    latency_columns = ["the library's p50", "above s3mq's", "the library's p99", "above s3mq's", "verdict"]
+    commit_columns = ["the library's commits/s", "s3mq's", "the library's LISTs per commit", "s3mq's"]
     versions = f", deltalake {first['deltalake_version']} and {document['servers']}"
     return [
-        command(setting.arguments(document["seconds"])),
-        table([*columns, "a commit, early to late", "verdict"], map(cells, document["rows"])),
-        origin(document, f"{versions}. Each row is from one run of {document['seconds']} s"),
+        command(setting.arguments(seconds)),
+        table(["store", "commit interval", *latency_columns], latencies),
+        "The same runs made these commits:",
+        table(["store", "commit interval", *commit_columns, "a commit, early to late"], commits),
+        origin(document, f"{versions}. Each row is from one run of {seconds} s with each client"),
     ]

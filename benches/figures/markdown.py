@@ -37,6 +37,14 @@ def ms(us: float | None) -> str:
     return NO_FIGURE if us is None else f"{us / 1e3:,.{1 if us < 9_950 else 0}f} ms"
 
 
+def ms_above(us: float | None, reference_us: float | None) -> str:
+    """A latency as its difference from a reference. The manual gives the reference in only one table."""
+    if us is None or reference_us is None:
+        return NO_FIGURE
+    difference_ms = round((us - reference_us) / 1e3)
+    return f"{difference_ms:+,} ms" if difference_ms else "0 ms"
+
+
 def thousands(rate: float) -> str:
     return f"{round(rate, -3):,.0f}"
 

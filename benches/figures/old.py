@@ -13,7 +13,7 @@ import uuid
 from pathlib import Path
 from statistics import median
 
-from .markdown import NO_FIGURE, ms, origin, runs_of, table
+from .markdown import NO_FIGURE, ms_above, origin, runs_of, table
 from .run import Json, Run, check, plain_store
 
 YOUNG_VERSIONS = 100
@@ -184,8 +184,9 @@ def render(document: Json) -> list[str]:
     for job, label in JOBS.items():
         rows.append([label, *(f"{queue[job]:.2f} s" if job in queue else NO_FIGURE for queue in queues)])
     for percentile in ("p50", "p99"):
-        label = f"{percentile} latency of a running stream"
-        rows.append([label, *(ms(queue.get(f"{percentile}_us")) for queue in queues)])
+        label = f"{percentile} latency of a running stream, above that of the young queue"
+        young_us, *aged_us = (queue.get(f"{percentile}_us") for queue in queues)
+        rows.append([label, NO_FIGURE, *(ms_above(us, young_us) for us in aged_us)])
 
     recent = document["versions"] // HOURS_A_DAY // 2
     columns = ["", "young", "old, just after a checkpoint", f"old, {recent:,} commits after a checkpoint"]

@@ -5,7 +5,9 @@ from .markdown import command, ms, origin, table
 from .run import Json, Run, check, latency, read_result, unless_failed, verdict
 
 # For each commit interval in ms, the rates for which the article gives figures, and both ends of its range.
-RATES = {1_000: (10_000, 70_000, 150_000, 250_000), 100: (10_000, 30_000, 70_000, 250_000)}
+RATES = {1_000: (10_000, 70_000, 150_000, 250_000), 100: (30_000, 70_000, 250_000)}
+# The part `headline` measures this commit interval and rate, so it has no row here.
+HEADLINE = (100, 10_000)
 # The rates of `just bench`, which --whole-range adds at each commit interval.
 RANGE = range(10_000, 250_001, 40_000)
 # The figures of https://pathway.com/developers/templates/kafka-alternative, by commit interval and rate.
@@ -54,8 +56,16 @@ def render(document: Json) -> list[str]:
     first = document["rows"][0]
     figures = [f"{side}'s {name}" for name in ("p50", "p99") for side in ("s3mq", "Pathway")]
     durations = f"{document['seconds']} s, or of {document['seconds_at_100ms']} s at 100 ms"
+    rows = [cells(row) for row in document["rows"] if (row["interval_ms"], row["rate"]) != HEADLINE]
+    interval_ms, rate = HEADLINE
+    theirs = PUBLISHED[HEADLINE]
     return [
         command(arguments(first["rate"], f"{first['interval_ms']}ms", document["seconds"])),
-        table(["commit interval", "messages/s", *figures, "s3mq's verdict"], map(cells, document["rows"])),
+        table(["commit interval", "messages/s", *figures, "s3mq's verdict"], rows),
         origin(document, f" and {document['servers']}. Each row is from one run of {durations}"),
+        (
+            f"At {rate:,} messages a second with commits every {interval_ms} ms, Pathway's p50 is "
+            f"{ms(theirs['p50_us'])} and its p99 is {ms(theirs['p99_us'])}. For s3mq at that rate, see "
+            "[MinIO beside Kafka](#minio-beside-kafka)."
+        ),
     ]
