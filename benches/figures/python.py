@@ -20,7 +20,7 @@ WORKS = {
     "iterate": ("receiving and acknowledging one message at a time", 2),
     "send_batches": ("sending Arrow batches (`send_batch`)", None),
     "receive_batches": ("receiving and acknowledging Arrow batches (`batches`)", None),
-    "command": ("the same messages in Rust (`s3mq receive --subscription`)", None),
+    "command": ("the same messages in Rust (`receive --subscription`)", None),
 }
 
 
