@@ -14,6 +14,10 @@ of `FIRST_PATH` share one session. The `sh` blocks of the README and the guide r
 - For Kafka, use the broker `$KAFKA_BOOTSTRAP`, and run the check under `scripts/with-kafka.sh`. If that variable isn't
   set, all examples of such a page are skipped.
 
+In the README and in docs/, inline code that begins with `s3mq` and has an option is a command that a reader may copy.
+It runs after the examples of its page, and must succeed. To name an option without offering a command, leave `s3mq`
+out, as in `plan --chart`.
+
 python/tests/test_manual.py runs the examples that are in Python.
 """
 
@@ -44,6 +48,7 @@ CODE_BLOCK = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.DOTALL | re.MULTI
 STEP = re.compile(r"^\$ ((?:.*\\\n)*(?:.*<< ?'?EOF.*\n(?:.*\n)*?EOF|.*)\n)((?:(?!\$ ).*\n)*)", re.MULTILINE)
 END_OF_STEP = "the step ended with exit code"
 TIMEOUT_SECONDS = 600
+README = ROOT / "README.md"
 # A newcomer reads these pages in this order, so their examples share a store and a directory.
 GUIDE = [ROOT / page for page in ("README.md", "docs/how-it-works.md", "docs/deciding.md")]
 FIRST_PATH = [*GUIDE, *(ROOT / "docs" / f"{page}.md" for page in ("messages", "subscriptions", "operating"))]
@@ -67,6 +72,11 @@ def blocks(page: Path, language: str) -> list[str]:
 
 def prose(page: Path) -> str:
     return CODE_BLOCK.sub("", page.read_text())
+
+
+def spans(page: Path) -> list[str]:
+    """The inline code of a page, each on one line."""
+    return [" ".join(span.split()) for span in re.findall(r"`([^`]+)`", prose(page))]
 
 
 def anchors(page: Path) -> set[str]:
@@ -98,8 +108,7 @@ def is_accepted(binary: Path, *arguments: str) -> bool:
 
 def unknown_commands(page: Path, binary: Path) -> Iterator[str]:
     """Checks the commands that no test runs: those in `sh` blocks and in sentences."""
-    spans = [span.replace("\n", " ") for span in re.findall(r"`([^`]+)`", prose(page))]
-    code = "\n".join(blocks(page, "sh") + spans).replace("\\\n", " ")
+    code = "\n".join(blocks(page, "sh") + spans(page)).replace("\\\n", " ")
     for command, rest in re.findall(r"(?:^|[|(] ?) *s3mq ((?:subscription )?[a-z-]+)([^|#&;\n]*)", code, re.MULTILINE):
         for option in re.findall(r" (--[\w-]+)", rest) or ["--help"]:
             if not is_accepted(binary, *command.split(), option):
@@ -155,6 +164,13 @@ def shortened(code: str) -> Iterator[str]:
         yield f"s3mq {name} {kept} {SHORT_RUNS[name]} || [ $? = 4 ]\n"
 
 
+def inline_commands(page: Path) -> list[str]:
+    """The commands with options that a page offers outside its code blocks."""
+    if page != README and not page.is_relative_to(ROOT / "docs"):
+        return []
+    return [span for span in spans(page) if span.startswith("s3mq ") and " -" in span]
+
+
 def steps_of(page: Path) -> Iterator[tuple[str, str]]:
     """Each command of a page, with the output that the page shows."""
     for language, code in CODE_BLOCK.findall(page.read_text()):
@@ -162,6 +178,8 @@ def steps_of(page: Path) -> Iterator[tuple[str, str]]:
             yield from STEP.findall(dedent(code))
         elif language == "sh" and page in GUIDE:
             yield from ((command, "") for command in shortened(code))
+    for command in inline_commands(page):
+        yield f"{command}\n", ""
 
 
 def failed_examples(page: Path, binary: Path) -> Iterator[str]:
