@@ -3,7 +3,7 @@
 //! The quotes are those of RFC 4180, and a quote in the middle of a field is text. A CSV parser
 //! isn't used, because it needs the delimiter in advance, and a title may come before the header.
 
-use memchr::{memchr_iter, memrchr};
+use memchr::{memchr_iter, memmem, memrchr};
 
 /// A set of the bytes that may separate fields: the comma, the semicolon and the tab.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -170,6 +170,8 @@ pub(super) fn seems_cut(line: &[u8]) -> bool {
         return false;
     }
 
+    // A row with `""` follows RFC 4180, where a backslash is text.
+    let may_escape_by_backslash = memmem::find(line, b"\"\"").is_none();
     let mut open = None;
     let mut last_closed = None;
     for offset in memchr_iter(b'"', line) {
@@ -177,8 +179,7 @@ pub(super) fn seems_cut(line: &[u8]) -> bool {
         let ends_field = line.get(offset + 1).is_none_or(|byte| is_delimiter(*byte));
         match (open, before) {
             (Some(Quoted::Phrase), [.., b'\\']) => {}
-            // By RFC 4180, a field may end with a backslash.
-            (Some(Quoted::Field), [.., b'\\']) if !ends_field => {}
+            (Some(Quoted::Field), [.., b'\\']) if may_escape_by_backslash && !ends_field => {}
             (Some(_), _) => last_closed = open.take(),
             (None, _) if is_start_of_field(before) => open = Some(Quoted::Field),
             (None, [.., b'"']) => open = last_closed,
@@ -241,6 +242,8 @@ mod tests {
             r#"{7},"two"#,
             r#"1, "two"#,
             r#"1|"two"#,
+            r#"0,"say \""hi\"" and"#,
+            r#"1,"{""t"":""say \""hi\""""}","two"#,
             r#"1,"say \"hi\" and"#,
         ] {
             assert!(seems_cut(line.as_bytes()), "{line}");
