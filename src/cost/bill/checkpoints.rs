@@ -11,6 +11,8 @@ use crate::model::units::Seconds;
 /// Checkpoints are named if they are more than this fraction of the bill.
 const MIN_SHARE: f64 = 0.25;
 const HOUR_SECONDS: u32 = 3_600;
+/// It takes up to this many rounds to expire a message, clean its log entry and delete its file.
+const ROUNDS_TO_DELETE: u32 = 4;
 
 /// Checkpoints that are a large part of a bill.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -79,10 +81,10 @@ impl Deployment {
         let mut remedies = vec![Remedy::NoExtraCheckpoints {
             checkpoint_interval: self.checkpoint_interval,
         }];
-        // A message waits for the next round to expire, which should add only a tenth to its life.
-        // Producers write extra checkpoints only while rounds come at least every two days.
+        // The wait for rounds should add only a tenth to a message's life. Producers write extra
+        // checkpoints only while rounds come at least every two days.
         let tenth_seconds = self.retention_seconds().unwrap_or(0.0) / 10.0;
-        let hours = (tenth_seconds as u32 / HOUR_SECONDS).min(24);
+        let hours = (tenth_seconds as u32 / ROUNDS_TO_DELETE / HOUR_SECONDS).min(24);
         if hours > 1 {
             remedies.push(Remedy::RarerRounds { hours });
         }
@@ -116,7 +118,9 @@ impl fmt::Display for CostlyCheckpoints {
         match cheaper.remedy {
             Remedy::RarerRounds { hours } => write!(
                 f,
-                ". They cost {usd} if only `s3mq maintain` runs retention, with --every {hours}h"
+                ". They cost {usd} if `s3mq maintain` runs all rounds of retention, with --every \
+                 {hours}h, but messages stay up to {} h longer",
+                ROUNDS_TO_DELETE * hours
             ),
             Remedy::NoExtraCheckpoints {
                 checkpoint_interval,
