@@ -253,6 +253,8 @@ async fn round(
     // merged file. A checkpoint is kept for as long as the log, so a few files among many aren't
     // worth one.
     let is_worth_a_checkpoint = compacted_files > selected.named_files / 20;
+    // The lists of files may be large, so each is freed before the next step that needs memory.
+    drop(plan);
     drop(selected);
     let deleted = delete_old(
         lake,
@@ -264,6 +266,7 @@ async fn round(
         previous,
     )
     .await?;
+    drop(vacuum);
     checkpoint_requests.add(&deleted.checkpoint_requests);
     if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), checkpoint_options).await;
@@ -366,14 +369,13 @@ async fn make_room_and_fail<T>(
     table: &OpenedTable,
     options: &RetentionOptions,
 ) -> Result<T, CoreError> {
-    let now_ms = lake.store().now_ms();
-    let cutoffs = Cutoffs::for_round(lake, table, options, now_ms).await?;
+    let cutoffs = Cutoffs::for_round(lake, table, options, lake.store().now_ms()).await?;
     let mut deleted = DeletedCounts::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
         let vacuum = Arc::new(Vacuum::with_listing(lake, options.deleted_file_retention).await?);
-        let (files, _) = TableFiles::read(lake, version, Selection::new(options, now_ms)).await?;
+        let (files, _) = TableFiles::read(lake, version, Selection::NONE_OF_OURS).await?;
         deleted = delete_old(lake, table, files, &vacuum, known_ms, cutoffs.log_ms, None).await?;
     }
     let problem = format!(

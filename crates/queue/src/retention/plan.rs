@@ -20,6 +20,12 @@ pub(super) struct Selection {
 }
 
 impl Selection {
+    /// For a round that can't change the table.
+    pub(super) const NONE_OF_OURS: Self = Self {
+        young_from_ms: i64::MIN,
+        compacts: false,
+    };
+
     pub(super) fn new(options: &RetentionOptions, now_ms: i64) -> Self {
         Self {
             young_from_ms: Cutoffs::by_age(options, now_ms).messages_ms,

@@ -2,6 +2,7 @@
 //!
 //! A list of all files would take six times the memory of the checkpoint. So only the files that a
 //! round may expire or merge are kept as a list, and other questions read the checkpoint again.
+//! With compaction, those are all files.
 
 use std::collections::HashMap;
 use std::error::Error;

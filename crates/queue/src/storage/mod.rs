@@ -291,8 +291,8 @@ impl Store {
     }
 
     /// Runs work of delta-rs's kernel, which goes on even if some of its requests fail. Fails with
-    /// the length of the outage once any request has reached the stall timeout. The time in which
-    /// the kernel only computes is no outage.
+    /// the length of the outage once any request of this connection has reached the stall timeout.
+    /// The time in which the kernel only computes is no outage.
     pub(crate) async fn unless_stalled<T>(
         &self,
         work: impl Future<Output = T>,
