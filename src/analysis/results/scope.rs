@@ -120,3 +120,19 @@ impl Scope {
         paths
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_named_field_exists() {
+        let schema = schemars::schema_for!(RunInfo).to_value().to_string();
+        let lists = [&INCIDENTAL[..], &ONLY_REPORTED, &SOURCES_OF_FAULTS, &TUNED];
+        for path in lists.concat() {
+            for field in path.split('.') {
+                assert!(schema.contains(&format!("\"{field}\":{{")), "{path}");
+            }
+        }
+    }
+}
