@@ -27,7 +27,7 @@ impl Headline {
         if let Some(first) = clauses.first_mut() {
             if let Some(partial) = partial_clause(conclusion) {
                 *first = format!("{partial}: {first}");
-            } else if let Some(reason) = conclusion.open_reason() {
+            } else if let Some(reason) = conclusion.undecided_reason() {
                 *first = reason.qualify(first);
             }
         }

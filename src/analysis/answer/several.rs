@@ -8,7 +8,7 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, maybe, place_and_duration, verb};
 use super::{Body, KeyFigure, Table, Tone};
-use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::assessment::{Decision, UndecidedReason};
 use crate::analysis::judge::compare::Comparison;
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::lead::Lead;
@@ -222,7 +222,7 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
     };
     let mut reasons = sweeps
         .iter()
-        .filter_map(|sweep| sweep.context.assess(sweep.step(rate)?).open_reason());
+        .filter_map(|sweep| sweep.context.assess(sweep.step(rate)?).undecided_reason());
     match reasons.next() {
         Some(reason) => undecided(&clause, reason.clause()),
         None => clause,
@@ -259,7 +259,7 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
         // Early releases stored no intervals.
         "the noise is unknown"
     } else {
-        OpenReason::ShortRun.clause()
+        UndecidedReason::ShortRun.clause()
     };
     Some(undecided(&claim, reason))
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::contest::Contest;
 use super::gates::GateCheck;
 use super::lead::{Lead, Theme};
-use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::assessment::{Decision, UndecidedReason};
 use crate::analysis::judge::result_set::Kind;
 use crate::analysis::judge::sweep::Sweep;
 use crate::analysis::results::experiment::{
@@ -231,7 +231,7 @@ impl Conclusion {
     }
 
     /// The one reason that the headline gives; `None` unless the conclusion is undecided.
-    pub(crate) fn open_reason(&self) -> Option<OpenReason> {
+    pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
         if self.decision() != Some(Decision::Undecided) {
             return None;
         }
@@ -239,16 +239,20 @@ impl Conclusion {
         for statement in self.statements() {
             match statement {
                 Statement::Baseline(baseline) if baseline.is_left_open_by_clocks() => {
-                    reasons.push(OpenReason::Clocks);
+                    reasons.push(UndecidedReason::Clocks);
                 }
-                Statement::Gate(gate) => reasons.extend(gate.check.open_reason),
-                Statement::Lead => reasons.extend(self.lead?.open_reason),
+                Statement::Gate(gate) => reasons.extend(gate.check.undecided_reason),
+                Statement::Lead => reasons.extend(self.lead?.undecided_reason),
                 _ => {}
             }
         }
-        reasons.extend(self.gates.iter().filter_map(|gate| gate.check.open_reason));
+        reasons.extend(
+            self.gates
+                .iter()
+                .filter_map(|gate| gate.check.undecided_reason),
+        );
         if self.has_damaged_record {
-            reasons.push(OpenReason::DamagedRecord);
+            reasons.push(UndecidedReason::DamagedRecord);
         }
         reasons.first().copied()
     }

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::assessment::{Decision, UndecidedReason};
 use crate::analysis::judge::sweep::Sweep;
 use crate::cost::{Expense, expense};
 use crate::model::assertion::Assertion;
@@ -31,7 +31,7 @@ pub(crate) struct Contest {
     pub(crate) undecided_rivals: Vec<usize>,
     pub(crate) decision: Decision,
     /// Why the contest is undecided; `None` if it is decided.
-    pub(crate) open_reason: Option<OpenReason>,
+    pub(crate) undecided_reason: Option<UndecidedReason>,
     /// Whether the answer's mark depends on this rate. A rate without a winner counts only if the
     /// objective requires sustained rates, as `--slo` does.
     pub(crate) counts_for_mark: bool,
@@ -54,8 +54,8 @@ impl Entrant<'_> {
         self.sweep.context.assess(self.step).decision()
     }
 
-    fn open_reason(&self) -> Option<OpenReason> {
-        self.sweep.context.assess(self.step).open_reason()
+    fn undecided_reason(&self) -> Option<UndecidedReason> {
+        self.sweep.context.assess(self.step).undecided_reason()
     }
 
     /// A key that is lowest for the cheaper of two runs. A client that ages seems cheaper the more
@@ -143,7 +143,7 @@ impl Contest {
             rough_rival: None,
             undecided_rivals: Vec::new(),
             decision: entrants.iter().map(Entrant::decision).max()?,
-            open_reason: entrants.iter().find_map(Entrant::open_reason),
+            undecided_reason: entrants.iter().find_map(Entrant::undecided_reason),
             counts_for_mark: context.objective.contains(&Assertion::SUSTAINED),
         };
 
@@ -154,7 +154,7 @@ impl Contest {
             contest.award(winner, &entrants);
         } else if entrants.len() < alternatives.len() {
             contest.decision = Decision::Undecided;
-            contest.open_reason = Some(OpenReason::FewRuns);
+            contest.undecided_reason = Some(UndecidedReason::FewRuns);
         }
         Some(contest)
     }
@@ -163,7 +163,7 @@ impl Contest {
     fn award(&mut self, winner: &Entrant, entrants: &[Entrant]) {
         self.winner = Some(winner.index);
         self.decision = winner.decision();
-        self.open_reason = winner.open_reason();
+        self.undecided_reason = winner.undecided_reason();
         self.counts_for_mark = true;
 
         for rival in entrants {
@@ -171,7 +171,8 @@ impl Contest {
             if commits_less && rival.passes() && !rival.step.has_steady_state() {
                 self.rough_rival.get_or_insert(rival.index);
                 self.decision = Decision::Undecided;
-                self.open_reason.get_or_insert(OpenReason::ShortRun);
+                self.undecided_reason
+                    .get_or_insert(UndecidedReason::ShortRun);
             }
             let is_sustained = rival.step.verdict.outcome == Outcome::Sustained;
             let is_cheaper = rival.price_rank() < winner.price_rank();

@@ -2,7 +2,7 @@
 
 use super::contest::{Contest, by_workload};
 use super::variants::{badness, keep_worse};
-use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::assessment::{Decision, UndecidedReason};
 use crate::analysis::judge::compare::Comparison;
 use crate::analysis::judge::result_set::Kind;
 use crate::analysis::judge::search::Found;
@@ -17,7 +17,7 @@ pub(crate) struct Lead {
     /// Whether the runs meet the objective; `None` if they are only described or ranked.
     pub(crate) decision: Option<Decision>,
     /// Why the runs leave that decision open, if they do.
-    pub(crate) open_reason: Option<OpenReason>,
+    pub(crate) undecided_reason: Option<UndecidedReason>,
     /// The index of the sweep whose figures the answer shows.
     pub(crate) sweep: usize,
     pub(crate) rate: Rate,
@@ -63,7 +63,7 @@ impl Lead {
         Self {
             theme: Theme::Usual,
             decision: None,
-            open_reason: None,
+            undecided_reason: None,
             sweep,
             rate,
             failed_rate: None,
@@ -84,7 +84,7 @@ impl Lead {
         let step = sweep.deciding_step();
         Self {
             decision: Some(sweep.decision_up_to(step)),
-            open_reason: sweep.open_reason_up_to(step.rate),
+            undecided_reason: sweep.undecided_reason_up_to(step.rate),
             failed_rate: sweep.first_failed().map(|step| step.rate),
             ..Self::about(0, step.rate)
         }
@@ -98,7 +98,7 @@ impl Lead {
         {
             return Self {
                 decision: Some(sweep.context.assess(step).decision()),
-                open_reason: sweep.context.assess(step).open_reason(),
+                undecided_reason: sweep.context.assess(step).undecided_reason(),
                 failed_rate: found.missed,
                 ..Self::about(0, found.rate)
             };
@@ -111,7 +111,7 @@ impl Lead {
         if let Some(winner) = contest.winner {
             return Some(Self {
                 decision: neutral_without_objective(&sweeps[winner], contest.decision),
-                open_reason: contest.open_reason,
+                undecided_reason: contest.undecided_reason,
                 ..Self::about(winner, contest.rate)
             });
         }
@@ -124,7 +124,7 @@ impl Lead {
         })?;
         Some(Self {
             decision: Some(contest.decision),
-            open_reason: contest.open_reason,
+            undecided_reason: contest.undecided_reason,
             failed_rate: Some(contest.rate),
             ..Self::about(closest, contest.rate)
         })
@@ -153,17 +153,17 @@ impl Lead {
                 .iter()
                 .map(|group| sustained_decision(sweeps, group))
                 .min();
-            lead.open_reason = workloads.iter().flatten().find_map(|&index| {
+            lead.undecided_reason = workloads.iter().flatten().find_map(|&index| {
                 let sweep = &sweeps[index];
-                sweep.open_reason_up_to(sweep.deciding_step().rate)
+                sweep.undecided_reason_up_to(sweep.deciding_step().rate)
             });
             return Some(lead);
         }
         let mut counted = contests.iter().filter(|contest| contest.counts_for_mark);
         let worst = counted.clone().map(|contest| contest.decision).min();
         lead.decision = Some(worst.unwrap_or(shown.decision));
-        let open_reason = counted.clone().find_map(|contest| contest.open_reason);
-        lead.open_reason = open_reason.or(shown.open_reason);
+        let undecided_reason = counted.clone().find_map(|contest| contest.undecided_reason);
+        lead.undecided_reason = undecided_reason.or(shown.undecided_reason);
         lead.failed_rate = counted
             .find(|contest| contest.winner.is_none())
             .map(|contest| contest.rate);
@@ -192,9 +192,9 @@ impl Lead {
     fn of_comparison(runs: &[Sweep], comparison: &Comparison) -> Option<Self> {
         let rate = comparison.deciding_rate()?;
         let mut lead = Self::about(runs.iter().rposition(|run| run.step(rate).is_some())?, rate);
-        lead.open_reason = comparison.open_reason();
+        lead.undecided_reason = comparison.undecided_reason();
         lead.decision = match comparison.is_better() {
-            _ if lead.open_reason.is_some() => Some(Decision::Undecided),
+            _ if lead.undecided_reason.is_some() => Some(Decision::Undecided),
             Some(true) => Some(Decision::Met),
             Some(false) => Some(Decision::Missed),
             None => None,

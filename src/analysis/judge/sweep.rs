@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use crate::analysis::judge::assessment::{Decision, OpenReason};
+use crate::analysis::judge::assessment::{Decision, UndecidedReason};
 use crate::analysis::judge::context::{RunContext, interval_name, parse_conditions};
 use crate::analysis::judge::search::{Found, Search};
 use crate::analysis::results::experiment::Experiment;
@@ -194,17 +194,17 @@ impl Sweep {
     /// lower rate is.
     pub(crate) fn decision_up_to(&self, step: &StepReport) -> Decision {
         let decision = self.context.assess(step).decision();
-        if decision == Decision::Met && self.open_reason_up_to(step.rate).is_some() {
+        if decision == Decision::Met && self.undecided_reason_up_to(step.rate).is_some() {
             return Decision::Undecided;
         }
         decision
     }
 
     /// Why the highest undecided run up to this rate is undecided; `None` if there is no such run.
-    pub(crate) fn open_reason_up_to(&self, rate: Rate) -> Option<OpenReason> {
+    pub(crate) fn undecided_reason_up_to(&self, rate: Rate) -> Option<UndecidedReason> {
         let steps = self.steps().filter(|step| step.rate <= rate);
         steps
-            .filter_map(|step| self.context.assess(step).open_reason())
+            .filter_map(|step| self.context.assess(step).undecided_reason())
             .last()
     }
 

@@ -1,6 +1,6 @@
 //! The decision on one condition of the objective.
 
-use super::OpenReason;
+use super::UndecidedReason;
 use super::causes::OtherLimit;
 use crate::model::assertion::Assertion;
 use crate::model::result::StepReport;
@@ -22,7 +22,7 @@ pub(crate) struct Check {
     pub(crate) failure: Option<String>,
     pub(crate) decision: Decision,
     /// Why the condition is undecided; `None` if it is met or missed.
-    pub(crate) open_reason: Option<OpenReason>,
+    pub(crate) undecided_reason: Option<UndecidedReason>,
     /// Whether the run had too few messages or commits to decide the condition.
     pub(super) needs_longer_run: bool,
     pub(super) is_left_open_by_clocks: bool,
@@ -41,23 +41,23 @@ impl Check {
 
         let fails = failure.is_some();
         let excuse = other_limit.filter(|limit| fails && limit.excuses(step.verdict.outcome));
-        let open_reason = if fails && step.is_lossy() {
+        let undecided_reason = if fails && step.is_lossy() {
             None
         } else if excuse == Some(OtherLimit::Kafka) {
-            Some(OpenReason::Throttled)
+            Some(UndecidedReason::Throttled)
         } else if excuse.is_some() {
-            Some(OpenReason::SlowMachine)
+            Some(UndecidedReason::SlowMachine)
         } else if is_left_open_by_clocks || (fails && condition.may_pass_with_exact_clocks(step)) {
-            Some(OpenReason::Clocks)
+            Some(UndecidedReason::Clocks)
         } else if needs_longer_run {
-            Some(OpenReason::ShortRun)
+            Some(UndecidedReason::ShortRun)
         } else if condition.is_near_rough_cost(step) {
-            Some(OpenReason::RoughCost)
+            Some(UndecidedReason::RoughCost)
         } else {
             None
         };
 
-        let decision = match open_reason {
+        let decision = match undecided_reason {
             Some(_) => Decision::Undecided,
             None if fails => Decision::Missed,
             None => Decision::Met,
@@ -66,7 +66,7 @@ impl Check {
             condition: condition.clone(),
             failure,
             decision,
-            open_reason,
+            undecided_reason,
             needs_longer_run,
             is_left_open_by_clocks,
         }

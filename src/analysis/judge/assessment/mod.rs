@@ -14,7 +14,7 @@ use crate::model::result::{Outcome, StepReport};
 pub(crate) use causes::reasons;
 pub(crate) use check::{Check, Decision};
 pub(crate) use doubt::{Doubt, percentile_doubt};
-pub(crate) use verdict::{OpenReason, RunVerdict};
+pub(crate) use verdict::{RunVerdict, UndecidedReason};
 
 pub(crate) struct Assessment {
     outcome: Outcome,
@@ -72,7 +72,7 @@ impl Assessment {
     }
 
     pub(crate) fn verdict(&self) -> RunVerdict {
-        match self.sustained.open_reason {
+        match self.sustained.undecided_reason {
             _ if self.outcome == Outcome::Lossy => RunVerdict::Lossy,
             Some(reason) => RunVerdict::Undecided(reason),
             None if self.sustained.fails() => RunVerdict::NotSustained,
@@ -81,12 +81,12 @@ impl Assessment {
     }
 
     /// Why the run's decision is undecided; `None` if it is met or missed.
-    pub(crate) fn open_reason(&self) -> Option<OpenReason> {
+    pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
         if self.decision() != Decision::Undecided {
             return None;
         }
         self.all_checks()
-            .filter_map(|check| check.open_reason)
+            .filter_map(|check| check.undecided_reason)
             .min()
     }
 

@@ -9,14 +9,14 @@ use crate::model::result::StepReport;
 pub(crate) enum RunVerdict {
     Sustained,
     NotSustained,
-    Undecided(OpenReason),
+    Undecided(UndecidedReason),
     Lossy,
 }
 
 /// Why a conclusion is undecided. Of several reasons, the first in this order is given, because a
 /// longer run would remove only the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum OpenReason {
+pub(crate) enum UndecidedReason {
     Throttled,
     SlowMachine,
     Clocks,
@@ -41,7 +41,7 @@ impl RunVerdict {
     }
 }
 
-impl OpenReason {
+impl UndecidedReason {
     /// Begins a sentence that calls `claim` undecided for this reason.
     pub(crate) fn qualify(self, claim: &str) -> String {
         format!("Undecided, since {}: {claim}", self.clause())
@@ -70,8 +70,8 @@ impl StepReport {
             return format!("{word} (partial, {:.0} s)", self.producer.sending_seconds);
         }
         match verdict {
-            RunVerdict::Undecided(OpenReason::Throttled) => format!("{word} (throttled)"),
-            RunVerdict::Undecided(OpenReason::SlowMachine) => format!("{word} (slow machine)"),
+            RunVerdict::Undecided(UndecidedReason::Throttled) => format!("{word} (throttled)"),
+            RunVerdict::Undecided(UndecidedReason::SlowMachine) => format!("{word} (slow machine)"),
             RunVerdict::Undecided(_) => format!("{word} (too short)"),
             _ => word.to_owned(),
         }

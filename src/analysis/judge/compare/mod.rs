@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use strum::Display;
 
-use crate::analysis::judge::assessment::OpenReason;
+use crate::analysis::judge::assessment::UndecidedReason;
 use crate::analysis::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::cost::COMMIT_TOLERANCE;
 use crate::model::amounts::without_signed_zero;
@@ -334,21 +334,21 @@ impl Comparison {
     }
 
     /// Why it is undecided whether the sets differ; `None` if the comparison has a result.
-    pub(crate) fn open_reason(&self) -> Option<OpenReason> {
+    pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
         if !self.losses.is_empty() || self.has(Finding::Worse) {
             return None;
         }
         if self.is_left_open_by_clocks {
-            return Some(OpenReason::Clocks);
+            return Some(UndecidedReason::Clocks);
         }
         let has_result = !self.failures.is_empty() || self.has(Finding::Better);
-        (!has_result && self.has(Finding::TooFewRuns)).then_some(OpenReason::FewRuns)
+        (!has_result && self.has(Finding::TooFewRuns)).then_some(UndecidedReason::FewRuns)
     }
 
     /// The findings, with these names for the sets. If the comparison is undecided, the sentence
     /// lacks the reason.
     pub(crate) fn claim(&self, before: &str, after: &str) -> String {
-        match self.open_reason() {
+        match self.undecided_reason() {
             Some(_) => format!("{after} may differ from {before}."),
             None => self.verdict_in_record(before, after),
         }
@@ -357,7 +357,7 @@ impl Comparison {
     /// The findings in a sentence, with these names for the sets.
     pub(crate) fn verdict(&self, before: &str, after: &str) -> String {
         let claim = self.claim(before, after);
-        match self.open_reason() {
+        match self.undecided_reason() {
             Some(reason) => reason.qualify(&claim),
             None => claim,
         }
