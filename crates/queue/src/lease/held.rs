@@ -179,7 +179,7 @@ impl<T: LeaseState> Renewer<T> {
             }
             Err(error) => {
                 if status.failure.borrow().is_none() {
-                    tracing::warn!("{} could not be renewed: {error}", object.key);
+                    tracing::warn!("a lease could not be renewed: {error}");
                 }
                 // The failed PUT may still have been applied. Give the next write a higher renewal
                 // number, so that the two records can be told apart.

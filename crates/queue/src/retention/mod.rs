@@ -61,7 +61,7 @@ use self::plan::{RoundPlan, Selection};
 pub(crate) use self::rounds::RetentionTask;
 use self::table_files::TableFiles;
 use self::vacuum::Vacuum;
-use crate::error::CoreError;
+use crate::error::{CoreError, ErrorKind};
 use crate::lease::Lease;
 use crate::log::LONG_LOG;
 use crate::log::damage::refuse_gap;
@@ -174,6 +174,8 @@ pub(crate) fn maintain<'a>(
         };
         match &outcome {
             Ok(finished) => lease.release_with(json!(finished.record)).await,
+            // Releasing the lease would wait for the same outage once more.
+            Err(error) if error.kind() == ErrorKind::Unavailable => lease.abandon(),
             Err(_) => lease.release().await,
         }
         Ok(outcome?.maintained)

@@ -1,6 +1,10 @@
 //! The checkpoints and rounds that keep an old queue in shape.
 
+use s3mq_queue::ErrorKind;
+use s3mq_testkit::{S3, elapsed};
+
 use super::*;
+use crate::front_door::queue;
 
 #[s3mq_testkit::test]
 async fn only_a_maintained_queue_without_a_given_interval_gets_extra_checkpoints() {
@@ -197,4 +201,27 @@ async fn daily_rounds_keep_a_24th_of_the_checkpoints_of_hourly_rounds() {
         let checkpoints = versions.filter(|version| table.has(&checkpoint(*version)));
         assert_eq!(checkpoints.count(), expected);
     }
+}
+
+#[s3mq_testkit::test]
+async fn a_round_waits_for_an_outage_only_once() {
+    // The round takes its lease with one PUT. All later PUTs fail, from its checkpoint on.
+    let later_puts: Vec<_> = (2..1_000).collect();
+    let lease = format!("method = 'PUT'\nkey = '*/maintainer.json'\nnth = {later_puts:?}");
+    let checkpoint = "method = 'PUT'\nkey = '*.checkpoint.parquet'";
+    let refuse = |requests: &str| format!("{requests}\naction = 'status'\nstatus = 503");
+    let rules = S3::default()
+        .rule(&refuse(&lease))
+        .rule(&refuse(checkpoint));
+    let server = rules.start().await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().open().await.unwrap();
+    producer.close().await.unwrap();
+
+    let began = elapsed();
+    let error = queue.maintain(&an_hour()).await.unwrap_err();
+
+    assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
+    let stall_timeout = queue.store().config().stall_timeout;
+    assert_eq!((elapsed() - began).as_secs(), stall_timeout.as_secs());
 }
