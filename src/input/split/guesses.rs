@@ -97,7 +97,8 @@ impl Guesses {
         if self.is_first_cut_row(row) {
             tracing::warn!(
                 "line {number} seems to end within a quoted field, so its row may be cut; use the \
-                 quotes of RFC 4180 and one delimiter, and remove any lines above the header"
+                 quotes of RFC 4180, one delimiter without a space after it, and no line above \
+                 the header"
             );
         }
     }
