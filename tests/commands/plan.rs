@@ -212,3 +212,12 @@ fn each_block_of_a_wide_table_names_its_variants() {
         "--rate 1k --retention 1d --commit-interval 500ms {varied}"
     ))]);
 }
+
+#[test]
+fn checkpoints_are_named_for_the_highest_rate_at_which_they_are_costly() {
+    let plans = [
+        "--rate 100 --retention 365d",
+        "--rates 10,100,10k --retention 365d",
+    ];
+    snapshot!(plans.map(transcript));
+}

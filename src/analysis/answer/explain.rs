@@ -14,7 +14,7 @@ use crate::analysis::judge::assessment::{Decision, Doubt};
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
-use crate::cost::{CostDoubt, MonthlyCost};
+use crate::cost::{CostDoubt, MonthlyCost, PricedTraffic};
 use crate::model::amounts::latency;
 use crate::model::cause::Cause;
 use crate::model::events::SubscriptionSummary;
@@ -85,6 +85,31 @@ impl<'a> Focus<'a> {
 
         self.add_conditions(findings);
         findings.explain_cost(self.sweep.label(), self.shown, &self.sweep.context);
+        self.add_costly_checkpoints(findings);
+    }
+
+    /// Names the checkpoints at the highest rate at which they are a large part of the bill.
+    fn add_costly_checkpoints(&self, findings: &mut Findings) {
+        let context = &self.sweep.context;
+        for run in self.sweep.rates.iter().rev() {
+            let step = &run.result;
+            if step.verdict.outcome != Outcome::Sustained || step.bill.is_none() {
+                continue;
+            }
+            let priced = PricedTraffic::of_run(&context.deployment, step);
+            let Some(costly) = priced.costly_checkpoints() else {
+                continue;
+            };
+            let subject = self.subject(step);
+            if context.shows_dollars() {
+                findings.conditions.add_about(subject, costly.to_string());
+            } else {
+                findings
+                    .details
+                    .add_about(subject, format!("on S3, {costly}"));
+            }
+            return;
+        }
     }
 
     /// The subject of a finding about `step`. It names the rate, unless that is the shown rate.

@@ -109,7 +109,7 @@ impl fmt::Display for CostlyCheckpoints {
         let usd = dollars(self.usd_per_month);
         write!(
             f,
-            "of the store's cost, {usd} is for checkpoints, which each list all data files"
+            "{usd} of the store's cost is for checkpoints, which each list all data files"
         )?;
         let Some(cheaper) = self.cheaper else {
             return Ok(());
@@ -118,8 +118,8 @@ impl fmt::Display for CostlyCheckpoints {
         match cheaper.remedy {
             Remedy::RarerRounds { hours } => write!(
                 f,
-                ". They cost {usd} if `s3mq maintain` runs all rounds of retention, with --every \
-                 {hours}h, but messages stay up to {} h longer",
+                ". They cost {usd} if the producers leave retention to `s3mq maintain`, with \
+                 --every {hours}h, but messages stay up to {} h longer",
                 ROUNDS_TO_DELETE * hours
             ),
             Remedy::NoExtraCheckpoints {

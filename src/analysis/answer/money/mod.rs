@@ -12,8 +12,7 @@ use super::wording::paragraph;
 use crate::analysis::judge::context::RunContext;
 use crate::analysis::judge::sweep::Sweep;
 use crate::cost::{
-    Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, PricedTraffic,
-    SMALL_CLUSTER_USD,
+    Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD,
 };
 use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
@@ -289,16 +288,6 @@ impl Findings {
                 self.hints.add_about(subject, hint);
             } else {
                 self.details.add_about(subject, format!("on S3, {hint}"));
-            }
-        }
-        if step.bill.is_some()
-            && let Some(costly) =
-                PricedTraffic::of_run(&context.deployment, step).costly_checkpoints()
-        {
-            if context.shows_dollars() {
-                self.conditions.add_about(subject, costly.to_string());
-            } else {
-                self.details.add_about(subject, format!("on S3, {costly}"));
             }
         }
         if let Some(note) = average_rate_note(step, context) {

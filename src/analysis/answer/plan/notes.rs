@@ -47,8 +47,7 @@ impl PlanAnswer<'_> {
         paragraphs.push(sentence(&basis));
         paragraphs.push(sentence(&featured.workload()));
         if self.shows_dollars {
-            let checkpoints = featured.rate.costs.store.costly_checkpoints();
-            paragraphs.extend(checkpoints.map(|costly| sentence(&costly.to_string())));
+            paragraphs.extend(self.costly_checkpoints());
             paragraphs.extend(self.resources());
             paragraphs.extend(self.kafka_conditions());
         }
@@ -90,6 +89,22 @@ impl PlanAnswer<'_> {
             .map(|plan| plan.variant.to_string())
             .collect();
         list.sentences(&names)
+    }
+
+    /// Names the checkpoints at the highest rate at which they are a large part of the bill.
+    fn costly_checkpoints(&self) -> Option<String> {
+        let featured = self.featured();
+        for planned in featured.plan.rates.iter().rev() {
+            let Some(costly) = planned.costs.store.costly_checkpoints() else {
+                continue;
+            };
+            if planned.rate == featured.rate.rate {
+                return Some(sentence(&costly.to_string()));
+            }
+            let rate = planned.rate.grouped();
+            return Some(sentence(&format!("at {rate} messages/s, {costly}")));
+        }
+        None
     }
 
     /// What the user's own machines must provide, since their price doesn't grow with the topic.
