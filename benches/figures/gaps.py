@@ -9,8 +9,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from .aged import MAX_LINKS
 from .markdown import origin, table
-from .old import MAX_LINKS
 from .run import MINIO, Json, Run, check, output, plain_store, within
 
 

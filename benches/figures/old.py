@@ -1,26 +1,16 @@
-"""What a day-old queue costs on MinIO, beside a young one.
+"""What a day-old queue costs on MinIO, beside a young one."""
 
-A day of real commits would take hours, so the queue is aged in MinIO's directory: one entry's file is linked under
-the names of many versions.
-"""
-
-import io
-import json
 import os
-import shutil
 import time
 import uuid
-from pathlib import Path
 from statistics import median
 
+from .aged import YOUNG_VERSIONS, Log
 from .markdown import NO_FIGURE, ms_above, origin, runs_of, table
-from .run import Json, Run, check, plain_store
+from .run import Json, Run, check
 
-YOUNG_VERSIONS = 100
 HOURS_A_DAY = 24
 DAY_MS = 86_400_000
-# ext4 allows 65,000 links to a file.
-MAX_LINKS = 60_000
 # The least time between writing the log's first hour and writing the rest. A round's cutoff has to fall between them.
 PAUSE_SECONDS = 20
 # A p99 takes 250 commit intervals after the warm-up.
@@ -34,60 +24,6 @@ JOBS = {
     "idle": f"sending one message after {IDLE_SECONDS} s without a commit",
     "expiry": "a round that expires an hour and cleans its log",
 }
-
-
-class Log:
-    """The log of a preloaded queue, which is extended without s3mq."""
-
-    def __init__(self, name: str) -> None:
-        self.store = plain_store(f"{name}/_delta_log")
-        self.minio = Path(os.environ["S3MQ_TEST_MINIO"])
-        self.directory = self.minio / "node0" / os.environ["MINIO_S3_BUCKET"] / name / "_delta_log"
-        self.first_checkpoint = self.read(f"{YOUNG_VERSIONS:020}.checkpoint.parquet")
-        info = json.loads(self.read(f"{YOUNG_VERSIONS:020}.json").splitlines()[0])
-        del info["commitInfo"]["s3mq.stamps"]
-        self.empty_commit = json.dumps(info).encode()
-
-    def read(self, name: str) -> bytes:
-        return bytes(self.store.get(name).bytes())
-
-    def latest(self) -> int:
-        version = int(json.loads(self.read("_last_checkpoint"))["version"])
-        while (self.directory / f"{version + 1:020}.json").exists():
-            version += 1
-        return version
-
-    def extend_to(self, last: int) -> None:
-        """Appends empty commits, which all have the present time."""
-        versions = range(self.latest() + 1, last)
-        self.store.put(f"{last:020}.json", self.empty_commit)
-        for count, version in enumerate(versions):
-            if count % MAX_LINKS == 0:
-                source = shutil.copy(self.directory / f"{last:020}.json/xl.meta", self.minio / f"entry-{version}")
-            entry = f"{self.directory}/{version:020}.json"
-            os.mkdir(entry)
-            os.link(source, f"{entry}/xl.meta")
-
-    def write_checkpoint(self, version: int, times_ms: list[int]) -> None:
-        """Writes a checkpoint that names a data file for each of these times. The files aren't stored."""
-        # Imported here, so that the other parts need no package.
-        import pyarrow as pa  # type: ignore[import-untyped]
-        import pyarrow.parquet as pq  # type: ignore[import-untyped]
-
-        template = pq.read_table(io.BytesIO(self.first_checkpoint))
-        actions = template.to_pylist()
-        rows = [action for action in actions if not action["add"]]
-        add = next(action["add"] for action in actions if action["add"])
-
-        for seq, time_ms in enumerate(times_ms):
-            tags = dict(add["tags"]) | {"s3mq.firstSeq": str(seq)}
-            changes = {"path": f"part-{uuid.uuid4()}.parquet", "modificationTime": time_ms, "tags": tags}
-            rows.append({"add": add | changes})
-
-        file = io.BytesIO()
-        pq.write_table(pa.Table.from_pylist(rows, template.schema), file, compression="zstd")
-        self.store.put(f"{version:020}.checkpoint.parquet", file.getvalue())
-        self.store.put("_last_checkpoint", json.dumps({"version": version, "size": len(rows)}).encode())
 
 
 def execute(run: Run, arguments: str) -> float:
