@@ -43,7 +43,6 @@ class Log:
         self.store = plain_store(f"{name}/_delta_log")
         self.minio = Path(os.environ["S3MQ_TEST_MINIO"])
         self.directory = self.minio / "node0" / os.environ["MINIO_S3_BUCKET"] / name / "_delta_log"
-        self.first_checkpoint = self.read(f"{YOUNG_VERSIONS:020}.checkpoint.parquet")
         info = json.loads(self.read(f"{YOUNG_VERSIONS:020}.json").splitlines()[0])
         del info["commitInfo"]["s3mq.stamps"]
         self.empty_commit = json.dumps(info).encode()
@@ -84,7 +83,7 @@ class Log:
         import pyarrow.compute as pc  # type: ignore[import-untyped]
         import pyarrow.parquet as pq  # type: ignore[import-untyped]
 
-        template = pq.read_table(io.BytesIO(self.first_checkpoint))
+        template = pq.read_table(io.BytesIO(self.read(f"{YOUNG_VERSIONS:020}.checkpoint.parquet")))
         is_add = template["add"].is_valid()
         others = template.filter(pc.invert(is_add))
         names = file_names()

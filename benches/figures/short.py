@@ -16,7 +16,7 @@ LABELS = {
     "send": "`s3mq send`",
     "python": "Python: opening a producer, sending and closing",
     "deltalake": "for comparison, one append with `write_deltalake`",
-} | {kind: f"`s3mq receive --subscription`, `{kind}`" for kind in SUBSCRIPTION_TYPES}
+} | {kind: f"`receive --subscription`, `{kind}`" for kind in SUBSCRIPTION_TYPES}
 
 
 def time_command(run: Run, arguments: str, expected: bytes) -> float:
@@ -52,7 +52,7 @@ def measure(run: Run) -> Json:
                     receive = f"receive --subscription {kind} --subscription-type {kind} {path}"
                     seconds[kind + mark].append(time_command(turn, receive, MESSAGE))
     # The first run has created the tables and the subscriptions.
-    return {"jobs": {job: median(times[1:]) for job, times in seconds.items()}}
+    return {"wheel": None, "jobs": {job: median(times[1:]) for job, times in seconds.items()}}
 
 
 def render(document: Json) -> list[str]:
