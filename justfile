@@ -61,6 +61,10 @@ bench-code *flags="":
 figures *parts="":
     python=$(scripts/setup/python-env.sh target/venv) && "$python" -m benches.figures {{parts}}
 
+# Record the README's first bench again, and rewrite its answer there
+[group('measuring')]
+recording: (figures "sample")
+
 # What the queue costs over plain requests, on the store that the environment names; rewrites BENCHMARKS.md. --rounds 6 or more gives intervals
 [group('measuring')]
 layers *flags="":

@@ -39,10 +39,12 @@ from . import (
     kafka,
     kafka_bytes,
     many,
+    month,
     old,
     pathway,
     python,
     queries,
+    sample,
     schemes,
     short,
     small,
@@ -80,7 +82,7 @@ P99_SECONDS = 28
 PARTS = {
     "sweep": Part(
         sweep.measure,
-        {README: sweep.render},
+        {README: sweep.render_pictures, MEASUREMENTS: sweep.render},
         {"seconds": 30, "rates": [10_000, 25_000, 50_000, 100_000, 150_000, 250_000]},
         {"rates": [1_000, 2_000]},
         servers=(MINIO,),
@@ -104,7 +106,7 @@ PARTS = {
         {"messages": 10_000},
         servers=(KAFKA,),
     ),
-    "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 7}),
+    "sample": Part(sample.measure, {README: sample.render}, {"seconds": 7}),
     "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}),
     "deltalake": Part(
         clients.measure, {MEASUREMENTS: clients.render}, {"seconds": 300, "versions": 10_000}, {"versions": 50}
@@ -161,6 +163,13 @@ PARTS = {
         {MEASUREMENTS: old.render},
         {"versions": 864_000, "seconds": P99_SECONDS, "runs": 3},
         {"versions": 12_000},
+        servers=(MINIO,),
+    ),
+    "month": Part(
+        month.measure,
+        {MEASUREMENTS: month.render},
+        {"files": [2_600_000, 26_000_000], "listed_files": 2_600_000, "wheel": ""},
+        {"files": [10_000, 100_000], "listed_files": 10_000},
         servers=(MINIO,),
     ),
     "gaps": Part(

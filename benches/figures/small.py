@@ -1,4 +1,4 @@
-"""The small parts: a first bench, the store models, and the layers."""
+"""The small parts: the store models and the layers."""
 
 from .markdown import PERCENTILES, command, origin, percentiles, table
 from .run import Json, Run, latency, output, seaweedfs
@@ -6,18 +6,6 @@ from .run import Json, Run, latency, output, seaweedfs
 RATE = 10_000
 MODELLED = "--commit-interval 100ms --store-model"
 MODELS = {"s3-standard": "S3 Standard", "s3-express": "S3 Express One Zone"}
-
-
-def sample(run: Run) -> Json:
-    """The README's first bench."""
-    rates = "--range-start 10k --range-end 50k --range-step 20k"
-    return {"printed": run.s3mq(f"bench {rates} --duration {run['seconds']}s {MODELLED} s3-standard --quiet")}
-
-
-def render_sample(document: Json) -> list[str]:
-    # The first paragraph names the build and the server's port.
-    _, _, printed = document["printed"].partition("\n\n")
-    return [f"```text\n{printed}\n```", origin(document)]
 
 
 def models(run: Run) -> Json:

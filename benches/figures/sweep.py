@@ -1,17 +1,27 @@
-"""The README's picture: latency against rate on MinIO, up to overload. Its results stay as an example."""
+"""The README's pictures: latency against rate on MinIO for both clients. The results stay as an example."""
 
 import shutil
+from pathlib import Path
 
 from .beside_kafka import server
-from .markdown import origin
-from .run import ROOT, Json, Run, latency, read_result, verdict
+from .markdown import command, origin
+from .run import ROOT, Json, Run, latency, output, read_result, verdict
 
 EXAMPLE = "benchmark-results/example"
+CLIENTS = ("s3mq", "deltalake")
+REPORT_PICTURE = "benches/results/report.png"
 
 
 def arguments(run: Run) -> str:
     rates = ",".join(f"{rate / 1e3:g}k" for rate in run["rates"])
-    return f"bench --rates {rates} --message-size 1kB --commit-interval 100ms --duration {run['seconds']}s"
+    workload = f"--rates {rates} --message-size 1kB --commit-interval 100ms --duration {run['seconds']}s"
+    return f"bench --vary client={','.join(CLIENTS)} {workload}"
+
+
+def take_picture(page: Path, picture: Path) -> None:
+    """Saves the first screen of a page."""
+    flags = ["--headless", "--no-sandbox", "--hide-scrollbars", "--log-level=3", "--window-size=1280,900"]
+    output("chromium", *flags, f"--screenshot={picture}", page.as_uri())
 
 
 def measure(run: Run) -> Json:
@@ -19,21 +29,27 @@ def measure(run: Run) -> Json:
     print(run.s3mq(arguments(run)), flush=True)
     results = run.scratch / "benchmark-results"
     rows = []
-    for rate in run["rates"]:
-        result = read_result(results, rate)
-        rows.append({"rate": rate, **latency(result), "verdict": verdict(result)})
+    for client in CLIENTS:
+        for rate in run["rates"]:
+            # The sweep of a client ends at the first rate that collapses.
+            if (results / f"client-{client}" / f"{rate}.json").exists():
+                result = read_result(results / f"client-{client}", rate)
+                rows.append({"client": client, "rate": rate, **latency(result), "verdict": verdict(result)})
     if not run.is_dry:
         shutil.rmtree(ROOT / EXAMPLE, ignore_errors=True)
         shutil.copytree(results, ROOT / EXAMPLE)
+        take_picture(ROOT / EXAMPLE / "report.html", ROOT / REPORT_PICTURE)
     return {"servers": servers, "arguments": arguments(run), "rows": rows}
 
 
-def render(document: Json) -> list[str]:
-    method = (
-        f"Each point is one run of {document['seconds']} s from [this sweep](#measure-your-own-store). "
-        "The producer, the consumer and one MinIO node shared a machine. "
-    )
+def render_pictures(document: Json) -> list[str]:
+    machine = document["machine"] or "the same machine"
     return [
-        f"![The p50 and p99 latency on MinIO against the rate]({EXAMPLE}/latency.svg)",
-        method + origin(document, f" and {document['servers']}"),
+        f"![The latency of s3mq and of the deltalake library on MinIO, against the rate]({EXAMPLE}/latency.svg)",
+        f"One run for each point, with MinIO on {machine}. [The method](docs/measurements.md#a-sweep).",
+        f'[<img src="{REPORT_PICTURE}" width="420" alt="The report of this sweep">]({EXAMPLE})',
     ]
+
+
+def render(document: Json) -> list[str]:
+    return [command(document["arguments"]), origin(document, f" and {document['servers']}")]
