@@ -73,7 +73,7 @@ def setting_cells(row: Json) -> list[str]:
 
 
 def latency_cells(ours: Json, library: Json) -> list[str]:
-    """The library's latency, and its difference from ours. Other tables of the page give our own latency."""
+    """The library's latency, and its difference from ours."""
     p99_us = published_p99_us(library)
     verdicts = library["verdict"]
     if ours["verdict"] != library["verdict"]:
@@ -107,8 +107,8 @@ def render(document: Json) -> list[str]:
 
     first = document["rows"][0]
     setting = Setting(first["store"], first["interval_ms"])
-    latency_columns = ["the library's p50", "above s3mq's", "the library's p99", "above s3mq's", "verdict"]
-    commit_columns = ["the library's commits/s", "s3mq's", "the library's LISTs per commit", "s3mq's"]
+    latency_columns = ["the library's p50", "p50 above s3mq's", "the library's p99", "p99 above s3mq's", "verdict"]
+    commit_columns = [f"{who}'s {what}" for what in ("commits/s", "LISTs per commit") for who in ("the library", "s3mq")]
     versions = f", deltalake {first['deltalake_version']} and {document['servers']}"
     return [
         command(setting.arguments(seconds)),

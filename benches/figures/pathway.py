@@ -56,16 +56,15 @@ def render(document: Json) -> list[str]:
     first = document["rows"][0]
     figures = [f"{side}'s {name}" for name in ("p50", "p99") for side in ("s3mq", "Pathway")]
     durations = f"{document['seconds']} s, or of {document['seconds_at_100ms']} s at 100 ms"
-    rows = [cells(row) for row in document["rows"] if (row["interval_ms"], row["rate"]) != HEADLINE]
     interval_ms, rate = HEADLINE
     theirs = PUBLISHED[HEADLINE]
     return [
         command(arguments(first["rate"], f"{first['interval_ms']}ms", document["seconds"])),
-        table(["commit interval", "messages/s", *figures, "s3mq's verdict"], rows),
+        table(["commit interval", "messages/s", *figures, "s3mq's verdict"], map(cells, document["rows"])),
         origin(document, f" and {document['servers']}. Each row is from one run of {durations}"),
         (
             f"At {rate:,} messages a second with commits every {interval_ms} ms, Pathway's p50 is "
             f"{ms(theirs['p50_us'])} and its p99 is {ms(theirs['p99_us'])}. For s3mq at that rate, see "
-            "[MinIO beside Kafka](#minio-beside-kafka)."
+            "[MinIO beside Kafka](#minio-beside-kafka), whose messages have 100 bytes."
         ),
     ]
