@@ -277,6 +277,8 @@ def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
             return False
     if figures is None:
         return True
+    # A wheel's path would mean nothing to a reader.
+    settings.pop("wheel", None)
     text = json.dumps({"machine": machine(), "version": version} | settings | figures, indent=2)
     if not is_dry and pages([name]):
         (RESULTS / f"{name}.json").write_text(f"{text}\n")

@@ -1,6 +1,6 @@
 """Ages a queue on MinIO without s3mq, since a day of real commits would take hours.
 
-One object's file in MinIO's directory is linked under many names, and a checkpoint is rewritten to name many data files.
+One object's file in MinIO's directory is linked under many names. A checkpoint is rewritten to name many data files.
 """
 
 import io
@@ -13,12 +13,21 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from .run import plain_store
+from .run import Run, plain_store
 
 YOUNG_VERSIONS = 100
 # ext4 allows 65,000 links to a file.
 MAX_LINKS = 60_000
 ROWS_AT_ONCE = 100_000
+
+
+def execute(run: Run, arguments: str) -> float:
+    """Runs a command with one line as its input, and returns how many seconds it took."""
+    line = run.scratch / "line"
+    line.write_text("hello\n")
+    with line.open("rb") as stdin, run.start(arguments, stdin) as process:
+        seconds, _ = process.finish()
+    return seconds
 
 
 def file_names() -> Iterator[str]:

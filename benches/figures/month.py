@@ -7,14 +7,13 @@ import subprocess
 import time
 from pathlib import Path
 
-from .aged import YOUNG_VERSIONS, Log
+from .aged import YOUNG_VERSIONS, Log, execute
 from .markdown import NO_FIGURE, origin, table
-from .old import execute
 from .python import interpreter
 from .run import RSS_UNIT_BYTES, Json, Process, Run, check, within
 
 JOBS = {
-    "checkpoint": "a producer's checkpoint, in a process of its own",
+    "checkpoint": "a checkpoint of `s3mq producer`, which has its own process",
     "library_checkpoint": "a producer's checkpoint, in the library",
     "round": "a round of `maintain`",
     "library_round": "a round in the library",
@@ -44,7 +43,8 @@ def in_commands(run: Run, log: Log, arguments: str) -> Json:
 def in_library(run: Run, log: Log, job: str) -> Json:
     """The cost of a job of month_roles.py. The seconds are the job's own, without starting Python."""
     python = interpreter(run["wheel"], run.scratch, ("obstore",))
-    command = [str(python), "-I", str(Path(__file__).with_name("month_roles.py")), job, log.name, str(RETENTION_SECONDS)]
+    roles = Path(__file__).with_name("month_roles.py")
+    command = [str(python), "-I", str(roles), job, log.name, str(RETENTION_SECONDS)]
     with Process(command, run.scratch / job, subprocess.DEVNULL) as process:
         cost = cost_of(process)
         return cost | json.loads(process.printed.read_text())
@@ -85,7 +85,8 @@ def measure_queue(run: Run, files: int) -> Json:
 
 
 def measure(run: Run) -> Json:
-    return {"wheel": None, "queues": [measure_queue(run, files) for files in run["files"]]}
+    check(len(run["files"]) > 1, "--files needs two sizes, to tell what a further million takes")
+    return {"queues": [measure_queue(run, files) for files in run["files"]]}
 
 
 def cell(cost: Json) -> str:
@@ -110,7 +111,8 @@ def render(document: Json) -> list[str]:
     sizes = " and ".join(f"{queue['checkpoint_megabytes']:,.0f} MB" for queue in queues)
     longest_commit = max(cost.get("commit_seconds", 0) for queue in queues for cost in queue["jobs"].values())
     method = (
-        f". Each cell has the peak memory and the time of one run. The checkpoints had {sizes}. "
+        ". The cells have the peak memory and the time of one run, and the last column is calculated from them. "
+        f"The checkpoints had {sizes}. "
         f"In the library, the producer's slowest commit meanwhile took {longest_commit:.2f} s"
     )
     return [table(columns, rows), origin(document, method)]

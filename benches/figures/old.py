@@ -5,7 +5,7 @@ import time
 import uuid
 from statistics import median
 
-from .aged import YOUNG_VERSIONS, Log
+from .aged import YOUNG_VERSIONS, Log, execute
 from .markdown import NO_FIGURE, ms_above, origin, runs_of, table
 from .run import Json, Run, check
 
@@ -24,15 +24,6 @@ JOBS = {
     "idle": f"sending one message after {IDLE_SECONDS} s without a commit",
     "expiry": "a round that expires an hour and cleans its log",
 }
-
-
-def execute(run: Run, arguments: str) -> float:
-    """Runs a command with one line as its input, and returns how many seconds it took."""
-    line = run.scratch / "line"
-    line.write_text("hello\n")
-    with line.open("rb") as stdin, run.start(arguments, stdin) as process:
-        seconds, _ = process.finish()
-    return seconds
 
 
 def jobs(run: Run, name: str, runs: int) -> Json:

@@ -91,7 +91,7 @@ def measure(run: Run) -> Json:
     environment = str(interpreter(run["wheel"], run.scratch).parent.parent)
     run = Run(run.binary, run.scratch, run.settings | {"wheel": environment}, run.is_smoke, run.is_dry)
     figures = within([KAFKA], beside_kafka, run) | medians(run, lambda: batches(run))
-    return {"wheel": None, "python": output(f"{environment}/bin/python", "--version"), "figures": figures}
+    return {"python": output(f"{environment}/bin/python", "--version"), "figures": figures}
 
 
 def cells(figures: Json, name: str) -> list[str]:

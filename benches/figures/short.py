@@ -52,7 +52,7 @@ def measure(run: Run) -> Json:
                     receive = f"receive --subscription {kind} --subscription-type {kind} {path}"
                     seconds[kind + mark].append(time_command(turn, receive, MESSAGE))
     # The first run has created the tables and the subscriptions.
-    return {"wheel": None, "jobs": {job: median(times[1:]) for job, times in seconds.items()}}
+    return {"jobs": {job: median(times[1:]) for job, times in seconds.items()}}
 
 
 def render(document: Json) -> list[str]:
