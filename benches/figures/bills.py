@@ -150,4 +150,7 @@ def render_command(document: Json) -> list[str]:
 
 
 def render_headline(_document: Json) -> list[str]:
-    return [f"![The monthly cost of S3 and of two Kafka clusters against the throughput]({CHART})"]
+    return [
+        f"![The monthly cost of S3 and of two Kafka clusters against the throughput]({CHART})",
+        "This topic has three producers and two subscriptions. See [the method](docs/measurements.md#where-s3-is-cheaper).",
+    ]

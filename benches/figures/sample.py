@@ -15,7 +15,6 @@ TERMTOSVG = (sys.executable, "-m", "termtosvg")
 COLUMNS, ROWS = 104, 21
 FRAME_MS = 500
 LAST_FRAME_MS = 20_000
-MARKS = ("✓", "✗", "?", "•")
 
 
 def record(run: Run, command: str, cast: Path) -> None:
@@ -51,8 +50,8 @@ def measure(run: Run) -> Json:
     )
     record(run, command, cast)
     lines = last_screen(cast)
-    headlines = [number for number, line in enumerate(lines) if line.startswith(MARKS)]
-    check(headlines, "the last screen lacks the answer's headline")
+    headlines = [number for number, line in enumerate(lines) if line.startswith("✓")]
+    check(headlines, "the last screen has no headline of a bench that passed")
 
     picture = run.scratch / "bench.svg" if run.is_dry else ROOT / RECORDING
     timing = [f"--min-frame-duration={FRAME_MS}", f"--loop-delay={LAST_FRAME_MS}"]

@@ -19,8 +19,8 @@ def arguments(run: Run) -> str:
 
 
 def take_picture(page: Path, picture: Path) -> None:
-    """Saves the first screen of a page."""
-    flags = ["--headless", "--no-sandbox", "--hide-scrollbars", "--log-level=3", "--window-size=1280,900"]
+    """Saves the top of a report, down to its costs."""
+    flags = ["--headless", "--no-sandbox", "--hide-scrollbars", "--log-level=3", "--window-size=1280,2050"]
     output("chromium", *flags, f"--screenshot={picture}", page.as_uri())
 
 
@@ -42,12 +42,12 @@ def measure(run: Run) -> Json:
     return {"servers": servers, "arguments": arguments(run), "rows": rows}
 
 
-def render_pictures(document: Json) -> list[str]:
-    machine = document["machine"] or "the same machine"
+def render_pictures(_document: Json) -> list[str]:
     return [
         f"![The latency of s3mq and of the deltalake library on MinIO, against the rate]({EXAMPLE}/latency.svg)",
-        f"One run for each point, with MinIO on {machine}. [The method](docs/measurements.md#a-sweep).",
-        f'[<img src="{REPORT_PICTURE}" width="420" alt="The report of this sweep">]({EXAMPLE})',
+        "Each point is one run, with MinIO on the same machine. See [the method](docs/measurements.md#a-sweep).",
+        f'[<img src="{REPORT_PICTURE}" width="360" alt="The report of this sweep">]({EXAMPLE})',
+        f"Download [this report]({EXAMPLE}/report.html) to read it.",
     ]
 
 
