@@ -143,6 +143,13 @@ def end_ms(document, percentile, end):
     return us and us / 1e3
 
 
+def percentile_ms(histogram, percentile):
+    """The percentile by the nearest rank, which rounds up. hdrh would round the rank to the nearest message."""
+    count = histogram.get_total_count()
+    rank = math.ceil(percentile / 100 * count)
+    return histogram.get_value_at_percentile(100 * rank / count) / 1e3
+
+
 def latencies(directory, rate):
     reader = HistogramLogReader(str(Path(directory) / f"{rate:.15g}.hlog"), HdrHistogram(1, 2**40, 3))
     whole = HdrHistogram(1, 2**40, 3)
@@ -226,7 +233,7 @@ def report(compared, binary, directory):
             histogram = whole.get(number(row[0]))
             percentile = float(name[1:])
             is_known = histogram and histogram.get_total_count() * (1 - percentile / 100) >= 10 - 1e-6
-            exact = histogram.get_value_at_percentile(percentile) / 1e3 if is_known else None
+            exact = percentile_ms(histogram, percentile) if is_known else None
             compared.close(f"{row[0]}/s {name}", number(said), exact)
     head, *rest = next(table for name, table in tables.items() if name.startswith("Values: Latency by percentile"))
     for row in rest:
@@ -238,7 +245,7 @@ def report(compared, binary, directory):
             elif name.endswith(" runs"):
                 continue
             elif number(said) is not None:
-                exact = whole[number(name.split("/s")[0])].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
+                exact = percentile_ms(whole[number(name.split("/s")[0])], float(row[0].rstrip("%")))
                 compared.close(f"{name} at {row[0]}", number(said), exact)
     for rate in found:
         intervals = list(csv.DictReader((Path(directory) / f"{rate:.15g}.intervals.csv").open()))
