@@ -61,6 +61,7 @@ pub(crate) struct SubscriptionMonitor {
     /// Whether the last saved state didn't fit the table, so that the next one needs a check too.
     is_corrected: bool,
     has_warned: bool,
+    has_whole_markers: bool,
 }
 
 impl SubscriptionMonitor {
@@ -73,6 +74,7 @@ impl SubscriptionMonitor {
             backlog: BacklogCounter::default(),
             is_corrected: false,
             has_warned: false,
+            has_whole_markers: false,
         }
     }
 
@@ -85,10 +87,14 @@ impl SubscriptionMonitor {
         })
     }
 
-    /// Like [`Self::stats`], and fails if any object is damaged that a consumer would read.
+    /// Like [`Self::stats`], and fails if any object is damaged that a consumer would read. The
+    /// objects that the statistics don't need are read only until they were found whole once.
     pub(crate) async fn checked_stats(&mut self) -> Result<SubscriptionStats, CoreError> {
         let stats = self.stats().await?;
-        check_markers(&self.lake, &self.name).await?;
+        if !self.has_whole_markers {
+            check_markers(&self.lake, &self.name).await?;
+            self.has_whole_markers = true;
+        }
         Ok(stats)
     }
 
