@@ -170,8 +170,8 @@ pub(super) fn seems_cut(line: &[u8]) -> bool {
         return false;
     }
 
-    // A row with `""` follows RFC 4180, where a backslash is text.
-    let may_escape_by_backslash = memmem::find(line, b"\"\"").is_none();
+    // A row with `\""` follows RFC 4180, where a backslash is text.
+    let may_escape_by_backslash = memmem::find(line, br#"\"""#).is_none();
     let mut open = None;
     let mut last_closed = None;
     for offset in memchr_iter(b'"', line) {
@@ -242,6 +242,7 @@ mod tests {
             r#"{7},"two"#,
             r#"1, "two"#,
             r#"1|"two"#,
+            r#"1,"","say \"hi\" and"#,
             r#"0,"say \""hi\"" and"#,
             r#"1,"{""t"":""say \""hi\""""}","two"#,
             r#"1,"say \"hi\" and"#,
