@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_named_field_exists() {
+    fn each_segment_of_a_named_path_is_a_field() {
         let schema = schemars::schema_for!(RunInfo).to_value().to_string();
         let lists = [&INCIDENTAL[..], &ONLY_REPORTED, &SOURCES_OF_FAULTS, &TUNED];
         for path in lists.concat() {

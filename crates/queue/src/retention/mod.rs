@@ -174,7 +174,7 @@ pub(crate) fn maintain<'a>(
         };
         match &outcome {
             Ok(finished) => lease.release_with(json!(finished.record)).await,
-            // Releasing the lease would wait for the same outage once more.
+            // Releasing the lease could wait for the same outage once more, so it runs out instead.
             Err(error) if error.kind() == ErrorKind::Unavailable => lease.abandon(),
             Err(_) => lease.release().await,
         }
