@@ -14,9 +14,8 @@ of `FIRST_PATH` share one session. The `sh` blocks of the README and the guide r
 - For Kafka, use the broker `$KAFKA_BOOTSTRAP`, and run the check under `scripts/with-kafka.sh`. If that variable isn't
   set, all examples of such a page are skipped.
 
-In the README and in docs/, inline code that begins with `s3mq` and has an option is a command that a reader may copy.
-It runs after the examples of its page, and must succeed. To name an option without offering a command, leave `s3mq`
-out, as in `plan --chart`.
+Inline code that begins with `s3mq` and has an option is a command that a reader may copy. It runs after the examples
+of its page, and must succeed. To name an option without offering a command, leave `s3mq` out, as in `plan --chart`.
 
 python/tests/test_manual.py runs the examples that are in Python.
 """
@@ -166,8 +165,6 @@ def shortened(code: str) -> Iterator[str]:
 
 def inline_commands(page: Path) -> list[str]:
     """The commands with options that a page offers outside its code blocks."""
-    if page != README and not page.is_relative_to(ROOT / "docs"):
-        return []
     return [span for span in spans(page) if span.startswith("s3mq ") and " -" in span]
 
 
