@@ -3,7 +3,7 @@
 //! The quotes are those of RFC 4180, and a quote in the middle of a field is text. A CSV parser
 //! isn't used, because it needs the delimiter in advance, and a title may come before the header.
 
-use memchr::{memchr_iter, memmem, memrchr};
+use memchr::{memchr_iter, memchr2_iter, memmem, memrchr};
 
 /// A set of the bytes that may separate fields: the comma, the semicolon and the tab.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -170,27 +170,50 @@ pub(super) fn seems_cut(line: &[u8]) -> bool {
         return false;
     }
 
-    // A row with `\""` follows RFC 4180, where a backslash is text.
-    let may_escape_by_backslash = memmem::find(line, br#"\"""#).is_none();
+    let escapes_by_backslash = has_backslash_escape(line);
+    let mut has_json = false;
     let mut open = None;
     let mut last_closed = None;
     for offset in memchr_iter(b'"', line) {
         let before = &line[..offset];
-        let ends_field = line.get(offset + 1).is_none_or(|byte| is_delimiter(*byte));
         match (open, before) {
-            (Some(Quoted::Phrase), [.., b'\\']) => {}
-            (Some(Quoted::Field), [.., b'\\']) if may_escape_by_backslash && !ends_field => {}
+            (Some(Quoted::Phrase), _) if ends_with_escape(before) => {}
+            (Some(Quoted::Field), _) if escapes_by_backslash && ends_with_escape(before) => {}
             (Some(_), _) => last_closed = open.take(),
             (None, _) if is_start_of_field(before) => open = Some(Quoted::Field),
             (None, [.., b'"']) => open = last_closed,
-            // The line has JSON, which a logger may have truncated.
-            (None, [.., b'[' | b'{']) => return false,
             // Such a quote opens nothing, as in `5" nail`.
             (None, [.., byte]) if byte.is_ascii_alphanumeric() => last_closed = None,
-            (None, _) => open = Some(Quoted::Phrase),
+            (None, _) => {
+                has_json |= matches!(before, [.., b'[' | b'{']);
+                open = Some(Quoted::Phrase);
+            }
         }
     }
-    open == Some(Quoted::Field)
+    // A logger may truncate JSON within a string that follows a comma.
+    let is_truncated_json = has_json && has_unclosed_bracket(&line[..last]);
+    open == Some(Quoted::Field) && !is_truncated_json
+}
+
+/// Whether the line has a `\"` that RFC 4180 can't explain. There, a backslash is text, and the
+/// quote after it is doubled or ends the field.
+fn has_backslash_escape(line: &[u8]) -> bool {
+    memmem::find_iter(line, br#"\""#).any(|offset| match line.get(offset + 2) {
+        Some(&next) => next != b'"' && !is_delimiter(next),
+        None => false,
+    })
+}
+
+/// Whether the text ends with a backslash that is not escaped itself.
+fn ends_with_escape(text: &[u8]) -> bool {
+    let backslashes = text.iter().rev().take_while(|byte| **byte == b'\\');
+    backslashes.count() % 2 == 1
+}
+
+fn has_unclosed_bracket(text: &[u8]) -> bool {
+    let opened = memchr2_iter(b'[', b'{', text).count();
+    let closed = memchr2_iter(b']', b'}', text).count();
+    opened > closed
 }
 
 /// Whether a field of some dialect may begin after this beginning of a line.
@@ -246,6 +269,12 @@ mod tests {
             r#"0,"say \""hi\"" and"#,
             r#"1,"{""t"":""say \""hi\""""}","two"#,
             r#"1,"say \"hi\" and"#,
+            r#"1,"say \"hi\""#,
+            r#"1,"he said \"hi\", then"#,
+            r#"1,"say \"hi\"","two"#,
+            r#"1,"\"a\" C:\\","two"#,
+            r#"1,["a"],"two"#,
+            r#"1;{"a":1};"two {"#,
         ] {
             assert!(seems_cut(line.as_bytes()), "{line}");
         }
@@ -261,6 +290,9 @@ mod tests {
             r#"app: got ["a","b..."#,
             r#"1,"C:\",2,"D:\""#,
             r#"a | "b" | "c, ""#,
+            r#"1,"x","\"a\",""#,
+            r#"1,"\"a\" C:\\""#,
+            r#"app: got {"a":[1],"b..."#,
         ] {
             assert!(!seems_cut(line.as_bytes()), "{line}");
         }
