@@ -13,6 +13,9 @@ const MIN_SHARE: f64 = 0.25;
 const HOUR_SECONDS: u32 = 3_600;
 /// It takes up to this many rounds to expire a message, clean its log entry and delete its file.
 const ROUNDS_TO_DELETE: u32 = 4;
+/// Producers write extra checkpoints only if the last round was within two days, so rounds should
+/// come well within that time.
+const MAX_HOURS_BETWEEN_ROUNDS: u32 = 24;
 
 /// Checkpoints that are a large part of a bill.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -81,10 +84,10 @@ impl Deployment {
         let mut remedies = vec![Remedy::NoExtraCheckpoints {
             checkpoint_interval: self.checkpoint_interval,
         }];
-        // The wait for rounds should add only a tenth to a message's life. Producers write extra
-        // checkpoints only while rounds come at least every two days.
+        // The wait for rounds should add only a tenth to a message's life.
         let tenth_seconds = self.retention_seconds().unwrap_or(0.0) / 10.0;
-        let hours = (tenth_seconds as u32 / ROUNDS_TO_DELETE / HOUR_SECONDS).min(24);
+        let hours = tenth_seconds as u32 / ROUNDS_TO_DELETE / HOUR_SECONDS;
+        let hours = hours.min(MAX_HOURS_BETWEEN_ROUNDS);
         if hours > 1 {
             remedies.push(Remedy::RarerRounds { hours });
         }
