@@ -174,8 +174,8 @@ pub(crate) fn maintain<'a>(
         };
         match &outcome {
             Ok(finished) => lease.release_with(json!(finished.record)).await,
-            // Releasing the lease could wait for the same outage once more, so it runs out instead.
-            Err(error) if error.kind() == ErrorKind::Unavailable => lease.abandon(),
+            // The release could wait for the same outage once more, so it runs in the background.
+            Err(error) if error.kind() == ErrorKind::Unavailable => drop(lease),
             Err(_) => lease.release().await,
         }
         Ok(outcome?.maintained)

@@ -1,6 +1,7 @@
 //! The checkpoints and rounds that keep an old queue in shape.
 
-use s3mq_queue::ErrorKind;
+use object_store::ObjectStoreExt;
+use s3mq_queue::{ErrorKind, leases_released};
 use s3mq_testkit::{S3, elapsed};
 
 use super::*;
@@ -224,4 +225,22 @@ async fn a_round_waits_for_an_outage_only_once() {
     assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
     let stall_timeout = queue.store().config().stall_timeout;
     assert_eq!((elapsed() - began).as_secs(), stall_timeout.as_secs());
+}
+
+#[s3mq_testkit::test]
+async fn a_round_that_fails_on_one_object_releases_its_lease() {
+    let rule = "method = 'PUT'\nkey = '*.checkpoint.parquet'\naction = 'status'\nstatus = 503";
+    let server = S3::default().rule(rule).start().await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().open().await.unwrap();
+    producer.close().await.unwrap();
+
+    let error = queue.maintain(&an_hour()).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
+    leases_released().await;
+
+    let key = "orders/_s3mq/maintainer.json".into();
+    let lease = queue.store().objects().get(&key).await.unwrap();
+    let lease: Value = serde_json::from_slice(&lease.bytes().await.unwrap()).unwrap();
+    assert_eq!(lease["holder"], Value::Null);
 }
