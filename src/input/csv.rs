@@ -195,8 +195,8 @@ pub(super) fn seems_cut(line: &[u8]) -> bool {
     open == Some(Quoted::Field) && !is_truncated_json
 }
 
-/// Whether the line has a `\"` that RFC 4180 can't explain. There, a backslash is text, and the
-/// quote after it is doubled or ends the field.
+/// Whether the line escapes its quotes with backslashes. The sign is a `\"` with text after it,
+/// because in RFC 4180 a quote within a field is either doubled or ends the field.
 fn has_backslash_escape(line: &[u8]) -> bool {
     memmem::find_iter(line, br#"\""#).any(|offset| match line.get(offset + 2) {
         Some(&next) => next != b'"' && !is_delimiter(next),

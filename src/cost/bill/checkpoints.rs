@@ -13,8 +13,8 @@ const MIN_SHARE: f64 = 0.25;
 const HOUR_SECONDS: u32 = 3_600;
 /// It takes up to this many rounds to expire a message, clean its log entry and delete its file.
 const ROUNDS_TO_DELETE: u32 = 4;
-/// Producers write extra checkpoints only if the last round was within two days, so rounds should
-/// come well within that time.
+/// The longest interval that is advised. Producers stop writing extra checkpoints two days after
+/// the last round, which would make queries slower.
 const MAX_HOURS_BETWEEN_ROUNDS: u32 = 24;
 
 /// Checkpoints that are a large part of a bill.

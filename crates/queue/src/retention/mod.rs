@@ -174,7 +174,8 @@ pub(crate) fn maintain<'a>(
         };
         match &outcome {
             Ok(finished) => lease.release_with(json!(finished.record)).await,
-            // The release could wait for the same outage once more, so it runs in the background.
+            // Dropping the lease releases it in the background, so the caller doesn't wait for the
+            // same outage once more.
             Err(error) if error.kind() == ErrorKind::Unavailable => drop(lease),
             Err(_) => lease.release().await,
         }
