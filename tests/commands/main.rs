@@ -42,6 +42,7 @@ mod options;
 mod oracle;
 mod output;
 mod pause;
+mod pipes;
 mod plan;
 mod prefix;
 mod released;

@@ -15,6 +15,7 @@ mod linux;
     )
 )]
 mod portable;
+mod reader;
 mod stdio;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use sysinfo::{CpuRefreshKind, System};
 pub use linux::*;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 pub use portable::*;
+pub use reader::{Reader, Unread};
 pub use stdio::Stream;
 
 /// Whether the portable fallbacks are in use.

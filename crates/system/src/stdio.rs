@@ -53,6 +53,10 @@ impl Stream {
         Ok(Self(fd.try_clone_to_owned()?.into()))
     }
 
+    pub(crate) fn file(&self) -> &File {
+        &self.0
+    }
+
     /// The file, if it is a regular one.
     pub fn regular_file(&self) -> Option<&File> {
         let metadata = self.0.metadata().ok()?;

@@ -1,9 +1,10 @@
-//! Prints a table's messages to standard output. A subscription acknowledges messages only after
-//! they are written and, if the output is a file, synced to disk. After a failure, messages may
-//! therefore be repeated, but none are skipped.
+//! Prints a table's messages to standard output. A subscription acknowledges a message only after
+//! it is written, and after a file is synced or a pipe's reader has handled it. After a failure,
+//! messages may therefore be repeated, but none are skipped.
 
 mod losses;
 mod output;
+mod pipe;
 mod print;
 
 use std::future::poll_fn;
@@ -26,7 +27,7 @@ use crate::terminal::console::eprint_warning;
 use crate::transport::delta::resolve_start;
 use s3mq_queue::command::Problem;
 use s3mq_queue::{
-    Error, ErrorKind, MessageBatch, Queue, QueueConsumer, QueueSubscription, Receipt, StartAt,
+    Error, ErrorKind, MessageBatch, Queue, QueueConsumer, QueueSubscription, StartAt,
     SubscriptionControl, SubscriptionName, SubscriptionType,
 };
 
@@ -38,6 +39,8 @@ const INFLIGHT_BYTES: usize = 20 << 20;
 const TIP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a write may go on after a signal, so that the output ends with a whole message.
 const WRITE_GRACE: Duration = Duration::from_secs(1);
+/// How long the reader of a pipe may take nothing before a warning.
+const READER_WARNING_AFTER: Duration = Duration::from_secs(5);
 
 /// Which messages are printed, and how.
 #[derive(Debug, clap::Args)]
@@ -70,7 +73,7 @@ pub(crate) struct ReceiveOptions {
     key: Option<String>,
 
     /// Resume this subscription, or create it at --start, and acknowledge each message once it is
-    /// written. A pipe takes messages before its reader has processed them: use --count, not `head`
+    /// on disk, or once the reader of a pipe has come back for more
     #[arg(long, value_name = "NAME")]
     pub(crate) subscription: Option<SubscriptionName>,
 
@@ -149,7 +152,7 @@ pub(crate) async fn receive(
         options,
         stop,
         printer: Some(printer),
-        unacknowledged: Vec::new(),
+        has_warned_of_reader: false,
         remaining,
         losses: Losses::default(),
     };
@@ -196,8 +199,7 @@ struct Receiver<'a> {
     stop: &'a CancellationToken,
     /// The printer; `None` once a blocked write has been abandoned after a signal.
     printer: Option<Printer>,
-    /// Messages of the subscription that are written and not acknowledged yet.
-    unacknowledged: Vec<Receipt>,
+    has_warned_of_reader: bool,
     /// How many messages are still wanted.
     remaining: usize,
     losses: Losses,
@@ -228,9 +230,7 @@ impl Receiver<'_> {
                 warn_once_of_retractions();
             }
             match next {
-                Ok(batch) => {
-                    self.write(batch).await?;
-                }
+                Ok(batch) => self.write(batch).await?,
                 Err(error) if error.kind() == ErrorKind::Closed => break,
                 Err(error) => self.losses.report(error).map_err(queue_failure)?,
             }
@@ -290,7 +290,8 @@ impl Receiver<'_> {
 
         // Even after a failure, the messages that were written are acknowledged, and closing the
         // subscription saves the acknowledgements.
-        let acknowledged = self.acknowledge().await;
+        let acknowledged = run_with_grace(WRITE_GRACE, self.stop, self.acknowledge_all()).await;
+        let acknowledged = acknowledged.unwrap_or(Ok(()));
         let closed = match run_with_grace(STOP_GRACE, self.stop, subscription.close()).await {
             Some(closed) => closed.map_err(queue_failure),
             None => Err(Failure::runtime(
@@ -356,7 +357,7 @@ impl Receiver<'_> {
                 biased;
                 () = self.stop.cancelled() => break,
                 _ = tip_checks.tick() => {
-                    self.acknowledge().await?;
+                    self.with_printer(Printer::sync).await?;
                     if self.is_finished(subscription, tip).await? {
                         break;
                     }
@@ -366,8 +367,12 @@ impl Receiver<'_> {
                 next = subscription.receive_batch(self.remaining) => next,
                 // This branch runs only when no batch is ready, so that one sync of the file covers
                 // all batches that arrived back to back.
-                () = std::future::ready(()), if !self.unacknowledged.is_empty() => {
-                    self.acknowledge().await?;
+                () = std::future::ready(()), if self.has_unacknowledged() => {
+                    let stalled_for = self.acknowledge().await?;
+                    // With `--follow`, more messages will come, so a slow reader is no failure.
+                    if !self.options.follow {
+                        self.refuse_stalled_reader(stalled_for)?;
+                    }
                     continue;
                 }
                 () = cursor_passed(&control, tip), if awaits_own_cursor => {
@@ -384,11 +389,7 @@ impl Receiver<'_> {
                         warn_once_of_retractions();
                     }
                     awaits_own_cursor = tip.is_some_and(|tip| batch.position().version <= tip);
-                    let receipt = self.write(batch).await?;
-                    self.unacknowledged.extend(receipt);
-                    if !self.needs_sync() {
-                        self.acknowledge().await?;
-                    }
+                    self.write(batch).await?;
                 }
                 Err(error) => self.losses.report(error).map_err(queue_failure)?,
             }
@@ -424,53 +425,61 @@ impl Receiver<'_> {
         self.remaining > 0 && self.printer.is_some()
     }
 
-    /// Whether the output must be synced before messages are acknowledged. Without the printer,
-    /// the output is assumed to be a file.
-    fn needs_sync(&self) -> bool {
+    fn has_unacknowledged(&self) -> bool {
         self.printer
             .as_ref()
-            .is_none_or(|printer| printer.output.is_file())
+            .is_some_and(Printer::has_unacknowledged)
     }
 
-    /// Acknowledges the messages that were written. If the output is a file, syncs it to disk
-    /// first.
-    async fn acknowledge(&mut self) -> Result<(), Failure> {
-        // The receipts are taken first, so that a failed sync drops them. A later sync could
-        // succeed even though their messages never reached the disk.
-        let receipts = std::mem::take(&mut self.unacknowledged);
-        if !receipts.is_empty() && self.needs_sync() {
-            let synced = self.with_printer(|printer| printer.output.sync()).await?;
-            if synced.is_none() {
-                return Ok(());
-            }
+    /// Acknowledges what the output has safely. Returns how long its reader has taken nothing.
+    async fn acknowledge(&mut self) -> Result<Duration, Failure> {
+        let stalled_for = self.with_printer(Printer::acknowledge).await?;
+        let stalled_for = stalled_for.unwrap_or_default();
+        let warning_after = READER_WARNING_AFTER.min(self.stall_timeout() / 2);
+        if stalled_for > warning_after && !self.has_warned_of_reader {
+            self.has_warned_of_reader = true;
+            eprint_warning(
+                "waiting for the reader of standard output, since its messages are acknowledged \
+                 only when it comes back for more",
+            );
         }
-        for receipt in &receipts {
-            receipt.ack();
+        Ok(stalled_for)
+    }
+
+    async fn acknowledge_all(&mut self) -> Result<(), Failure> {
+        while self.has_unacknowledged() {
+            let stalled_for = self.acknowledge().await?;
+            self.refuse_stalled_reader(stalled_for)?;
         }
         Ok(())
     }
 
-    /// Prints a batch, and returns its receipt if the whole batch was written. Otherwise sets
-    /// `remaining` to zero, which ends the receiving.
-    async fn write(&mut self, batch: MessageBatch) -> Result<Option<Receipt>, Failure> {
-        let count = batch.len();
-        let receipt = self
-            .with_printer(move |printer| {
-                printer.print(&batch)?;
-                Ok(batch.into_receipt())
-            })
-            .await?;
-        if receipt.is_some() {
-            self.remaining -= count;
-        } else {
-            self.remaining = 0;
+    fn refuse_stalled_reader(&self, stalled_for: Duration) -> Result<(), Failure> {
+        let timeout = self.stall_timeout();
+        if stalled_for < timeout {
+            return Ok(());
         }
-        Ok(receipt)
+        Err(Failure::runtime(format!(
+            "the reader of standard output took nothing for {} s, so its unacknowledged messages \
+             will come again; if it is only slow, raise --stall-timeout-seconds",
+            timeout.as_secs_f64()
+        )))
+    }
+
+    fn stall_timeout(&self) -> Duration {
+        self.queue.store().config().stall_timeout
+    }
+
+    async fn write(&mut self, batch: MessageBatch) -> Result<(), Failure> {
+        self.remaining -= batch.len();
+        self.with_printer(move |printer| printer.print(batch))
+            .await?;
+        Ok(())
     }
 
     /// Runs `work` on another thread, so that a slow reader or disk delays neither lease renewal
     /// nor signal handling. Returns `None` if the work was abandoned after a signal, or if the
-    /// reader has closed the pipe. Closing the pipe early, as `head` does, is not a failure.
+    /// reader has closed the pipe. Either ends the receiving, and is not a failure.
     async fn with_printer<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut Printer) -> io::Result<T> + Send + 'static,
@@ -480,6 +489,9 @@ impl Receiver<'_> {
         };
         let working = spawn_blocking(move || {
             let result = work(&mut printer);
+            if result.is_err() {
+                printer.abandon_pipe();
+            }
             (result, printer)
         });
         let Some(joined) = run_with_grace(WRITE_GRACE, self.stop, working).await else {
@@ -490,7 +502,10 @@ impl Receiver<'_> {
 
         match result {
             Ok(value) => Ok(Some(value)),
-            Err(error) if has_reader_left(&error) => Ok(None),
+            Err(error) if has_reader_left(&error) => {
+                self.remaining = 0;
+                Ok(None)
+            }
             Err(error) => Err(cannot_write(error)),
         }
     }

@@ -1,16 +1,17 @@
-//! The formats in which messages are printed.
+//! Formats messages, writes them, and acknowledges them once their output has them safely.
 
 use std::io;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use chrono::{DateTime, Datelike, SecondsFormat};
 use serde::Serialize;
 
 use super::output::Output;
+use super::pipe::Pipe;
 use crate::terminal::console::eprint_warning;
 use s3mq_queue::rows::write_json;
-use s3mq_queue::{DeadLetter, MessageBatch, Position};
+use s3mq_queue::{DeadLetter, MessageBatch, Position, Receipt};
 
 /// The buffer is written out once it holds this many bytes.
 const WRITE_BYTES: usize = 128 << 10;
@@ -64,7 +65,11 @@ fn rfc3339(time: SystemTime) -> Option<String> {
 
 /// Writes messages to standard output. Writes block while a pipe is full, which gives backpressure.
 pub(super) struct Printer {
-    pub(super) output: Output,
+    output: Output,
+    /// Takes the place of `output` if a subscription's messages go to another program.
+    pipe: Option<Pipe>,
+    /// The receipts of the messages that are in the output file, but may not be on disk yet.
+    unsynced: Vec<Receipt>,
     /// Whole messages that are still to be written.
     buffer: Vec<u8>,
     format: Format,
@@ -76,6 +81,8 @@ impl Printer {
     pub(super) fn new(format: Format, key_delimiter: Option<String>) -> io::Result<Self> {
         Ok(Self {
             output: Output::open()?,
+            pipe: None,
+            unsynced: Vec::new(),
             buffer: Vec::new(),
             format,
             key_delimiter,
@@ -83,17 +90,67 @@ impl Printer {
         })
     }
 
-    /// Prepares to append to the output file, so that new messages don't run into a message that an
-    /// earlier process left incomplete.
+    /// Prepares for the messages of a subscription. In a file, they must not run into a message
+    /// that an earlier process left incomplete.
     pub(super) fn resume(&mut self) -> io::Result<()> {
+        self.pipe = Pipe::of_stdout()?;
         match self.format {
             Format::Lines | Format::Json => self.output.end_torn_line(),
             Format::LengthPrefixed => self.output.refuse_torn_record(),
         }
     }
 
-    /// Formats the batch's messages, and flushes them to the operating system.
-    pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
+    /// Writes the batch's messages. A file or a pipe may leave some for [`Self::acknowledge`].
+    pub(super) fn print(&mut self, mut batch: MessageBatch) -> io::Result<()> {
+        let receipt = batch.take_receipt();
+        if let Some(pipe) = &mut self.pipe {
+            pipe.add_receipt(receipt);
+            return self.write_messages(&batch);
+        }
+        self.write_messages(&batch)?;
+        if self.output.is_file() && receipt.is_open() {
+            self.unsynced.push(receipt);
+        } else {
+            receipt.ack();
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_unacknowledged(&self) -> bool {
+        !self.unsynced.is_empty() || self.pipe.as_ref().is_some_and(Pipe::has_unacknowledged)
+    }
+
+    /// Works towards the acknowledgement of all messages, at a pause or at the end. A slow reader
+    /// needs several calls. Returns how long that reader has taken nothing.
+    pub(super) fn acknowledge(&mut self) -> io::Result<Duration> {
+        let Some(pipe) = &mut self.pipe else {
+            self.sync()?;
+            return Ok(Duration::ZERO);
+        };
+        pipe.wait_for_reader(&mut self.buffer)?;
+        Ok(pipe.stalled_for())
+    }
+
+    /// Syncs the output file to disk, and acknowledges its messages.
+    pub(super) fn sync(&mut self) -> io::Result<()> {
+        // The receipts are taken first, so that a failed sync drops them. A later sync could
+        // succeed even though their messages never reached the disk.
+        let receipts = std::mem::take(&mut self.unsynced);
+        if !receipts.is_empty() {
+            self.output.sync()?;
+        }
+        for receipt in &receipts {
+            receipt.ack();
+        }
+        Ok(())
+    }
+
+    /// Gives up the messages in the pipe after an error, so that they are delivered again.
+    pub(super) fn abandon_pipe(&mut self) {
+        self.pipe = None;
+    }
+
+    fn write_messages(&mut self, batch: &MessageBatch) -> io::Result<()> {
         let is_json = self.format == Format::Json;
         let commit_time = match batch.commit_time() {
             Some(time) if is_json => rfc3339(time),
@@ -134,11 +191,15 @@ impl Printer {
     /// Adds a message to the buffer, and writes the buffer out if it is full.
     #[inline]
     fn push(&mut self, message: &[u8], envelope: Envelope<'_>, content: Content) -> io::Result<()> {
+        let start = self.buffer.len();
         match (self.format, content) {
             (Format::Lines, _) => self.push_line(envelope.key, message),
             (Format::LengthPrefixed, _) => self.push_length_prefixed(envelope.key, message),
             (Format::Json, Content::Row) => self.push_json_row(&envelope, message)?,
             (Format::Json, Content::Data) => self.push_json_data(envelope, message)?,
+        }
+        if let Some(pipe) = &mut self.pipe {
+            pipe.add_message(self.buffer.len() - start);
         }
         if self.buffer.len() >= WRITE_BYTES {
             self.flush()?;
@@ -195,6 +256,9 @@ impl Printer {
     }
 
     fn flush(&mut self) -> io::Result<()> {
+        if let Some(pipe) = &mut self.pipe {
+            return pipe.write_all_but_last(&mut self.buffer);
+        }
         let written = self.output.write(&self.buffer);
         self.buffer.clear();
         written

@@ -495,6 +495,13 @@ impl MessageBatch {
         self.receipt
     }
 
+    /// Like [`Self::into_receipt`], for `s3mq receive`, which acknowledges the first messages while
+    /// it still prints the later ones.
+    #[doc(hidden)]
+    pub fn take_receipt(&mut self) -> Receipt {
+        std::mem::replace(&mut self.receipt, Receipt::none())
+    }
+
     /// Converts a batch of exactly one message to that message.
     pub(super) fn into_only(self) -> Message {
         let part = self.part();

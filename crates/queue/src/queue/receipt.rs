@@ -101,6 +101,20 @@ impl Receipt {
         }
     }
 
+    /// Acknowledges up to `count` messages from the front, and returns their number. The receipt
+    /// then stands for the rest.
+    #[doc(hidden)]
+    pub fn ack_first(&mut self, count: usize) -> usize {
+        let Some(open) = self.take() else {
+            return 0;
+        };
+        let (first, rest) = open.messages.clone().split_at(count);
+        let count = first.len();
+        open.receipt_for(first).ack();
+        *self = open.receipt_for(rest);
+        count
+    }
+
     /// See [`Message::nack`](super::Message::nack).
     pub fn nack(&self) {
         if let Some(open) = self.take() {
