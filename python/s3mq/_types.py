@@ -53,7 +53,7 @@ class ProducerOptions(TypedDict, total=False):
         later one.
     retention: expire the table's messages that are older than this, at least 10 s (default: never). Only one producer
         of a table needs this option.
-    keep_unacknowledged: make retention keep the messages that a subscription hasn't acknowledged (default: False).
+    keep_unacknowledged: make retention keep the messages that a subscription hasn't acknowledged (default: True).
     compact: make retention also merge small data files, so that queries stay fast (default: False).
     schema: create a table of rows with these columns, as an Arrow schema or Delta's JSON. An existing table must have
         them.

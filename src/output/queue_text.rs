@@ -5,8 +5,9 @@ use indicatif::HumanBytes;
 
 use crate::cost::Stored;
 use crate::model::amounts::counted;
-use s3mq_queue::RetentionOptions;
+use crate::terminal::advice::{on_same_store, quoted};
 use s3mq_queue::command::{CommitSummary, FileTotals, QueueSummary, RoundEffects};
+use s3mq_queue::{RetentionOptions, SubscriptionBehind};
 
 /// The lines of `s3mq stats` about the queue itself.
 pub(crate) fn summary_lines(summary: &QueueSummary) -> Vec<String> {
@@ -45,7 +46,7 @@ pub(crate) fn preview_lines(effects: &RoundEffects, options: &RetentionOptions) 
             counted(effects.compacted_files, "small data file")
         ));
     }
-    for (name, version) in &preview.subscriptions_behind {
+    for SubscriptionBehind { name, version, .. } in &preview.subscriptions_behind {
         let effect = if options.keep_unacknowledged {
             "holds back"
         } else {
@@ -61,6 +62,15 @@ pub(crate) fn preview_lines(effects: &RoundEffects, options: &RetentionOptions) 
     }
     lines.push("Nothing was changed.".to_owned());
     lines
+}
+
+/// Names a subscription of the queue at `url` that holds retention back, and how to delete it.
+pub(crate) fn held_back_warning(url: &str, behind: &SubscriptionBehind) -> String {
+    let name = &behind.name;
+    let url = quoted(url);
+    let delete = format!("s3mq subscription delete --lake-path {url} --subscription={name}");
+    let delete = on_same_store(&delete, &[]);
+    format!("{behind}; if nobody needs it, run `{delete}`")
 }
 
 fn totals_text(totals: FileTotals) -> String {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use object_store::ObjectStoreExt;
 use s3mq_testkit::S3;
 
 use crate::support::contents::queue;
@@ -69,7 +70,7 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
         ))
     };
 
-    let mut expiring = start("expired", "").await;
+    let mut expiring = start("expired", "--keep-unacknowledged=false").await;
     expiring
         .wait_for_event("maintained", |event| {
             event["deleted_log_files"].as_u64() > Some(0)
@@ -84,7 +85,7 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
         "no false alarm",
     );
 
-    let mut keeping = start("kept", "--keep-unacknowledged").await;
+    let mut keeping = start("kept", "").await;
     for _ in 0..4 {
         let round = keeping.wait_for_event("maintained", |_| true).await;
         assert_eq!(round["expired_files"], 0);
@@ -137,20 +138,41 @@ async fn an_operator_sees_what_a_round_will_expire() {
     let before = objects(&store, "kept").await;
     for command in [
         "stats",
-        "maintain --retention 14 --dry-run",
-        "maintain --retention 14s --dry-run --keep-unacknowledged",
+        "maintain --retention 14s --dry-run --keep-unacknowledged=false",
+        "maintain --retention 14s --dry-run",
     ] {
         let finished = store.run(&format!("{command} --lake-path kept")).await;
         texts.push(finished.exits(0).transcript());
     }
     assert_eq!(objects(&store, "kept").await, before);
 
-    store
-        .run("maintain --lake-path kept --retention 14s")
-        .await
-        .exits(0);
+    let round = store.run("maintain --lake-path kept --retention 14s").await;
+    texts.push(round.exits(0).errors());
     texts.push(store.run("stats --lake-path kept").await.transcript());
     let json = store.run("stats --lake-path kept --json").await;
     assert_eq!(json.stdout.lines().count(), 1);
     snapshot!([masked(&texts.join("\n"), r"[\d.]+ (Ki)?B in", "[SIZE] in")]);
+}
+
+#[s3mq_testkit::test]
+async fn a_round_that_cannot_read_a_subscription_deletes_nothing() {
+    let store = world::start(S3::default()).await;
+    let produce = "producer --lake-path t --rate max --messages 5";
+    store.run(produce).await.exits(0);
+    let queue = queue(&store, "t");
+    let subscription = queue.subscription("billing").open().await.unwrap();
+    subscription.close().await.unwrap();
+    let cursor = "t/_s3mq/subscriptions/billing/cursor.json".into();
+    let objects = queue.store().objects();
+    objects.put(&cursor, "notes".into()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+
+    let refused = store.run("maintain --lake-path t --retention 14s").await;
+    let forced = store
+        .run("maintain --lake-path t --retention 14s --keep-unacknowledged=false")
+        .await;
+
+    snapshot!([refused.exits(1).errors()]);
+    let round: serde_json::Value = serde_json::from_str(&forced.exits(0).stdout).unwrap();
+    assert_eq!(round["expired_files"], 1);
 }

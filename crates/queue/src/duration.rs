@@ -1,5 +1,7 @@
 //! Durations as people write them, for the library and the command line.
 
+use std::time::Duration;
+
 /// The accepted names of each unit of time, and the unit's length in seconds.
 const UNITS: [(&[&str], f64); 6] = [
     (&["ms", "msec"], 1e-3),
@@ -62,4 +64,15 @@ fn seconds_of_unit(unit: &str) -> Option<f64> {
         }
     }
     None
+}
+
+/// A duration in whole seconds, minutes, hours or days. The unit is the largest that fits twice.
+pub(crate) fn rounded_down(duration: Duration) -> String {
+    let seconds = duration.as_secs();
+    for (name, unit_seconds) in [("days", 86_400), ("hours", 3_600), ("minutes", 60)] {
+        if seconds >= 2 * unit_seconds {
+            return format!("{} {name}", seconds / unit_seconds);
+        }
+    }
+    format!("{seconds} s")
 }

@@ -129,7 +129,7 @@ pub mod low_level {
     pub use crate::produce::preload::{PreloadOptions, Preloaded, Writers};
     pub use crate::produce::progress::Appended;
     pub use crate::produce::transactional_producer::Transaction;
-    pub use crate::retention::{Maintained, RetentionOptions};
+    pub use crate::retention::{Maintained, RetentionOptions, SubscriptionBehind};
     pub use crate::subscription::{
         Activity, Delivery, Messages, SubscriptionHandle, SubscriptionStats, WaitReason,
     };

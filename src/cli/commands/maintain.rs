@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::Args as ClapArgs;
+use clap::{ArgAction, Args as ClapArgs};
 use s3mq_queue::Maintained;
 
 use crate::cli::interrupt::unless_interrupted;
@@ -13,7 +13,7 @@ use crate::exit::{Exit, Failure};
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
-use crate::output::queue_text::preview_lines;
+use crate::output::queue_text::{held_back_warning, preview_lines};
 use crate::process::signals;
 use crate::roles::process::report_failure;
 use crate::terminal::console::{
@@ -30,8 +30,9 @@ const TIME_TO_INTERRUPT: Duration = Duration::from_secs(5);
 /// Delete messages that are older than the retention from a queue, its log and the store
 ///
 /// Runs one round, or with --every keeps running until it is interrupted. Producers and consumers
-/// can stay running. A consumer that is further behind than the retention reports what it missed,
-/// and stops unless it has a subscription. Only one process maintains a queue at a time.
+/// can stay running. Messages stay until every subscription has acknowledged them. A consumer
+/// without a subscription stops if it is further behind than the retention. Only one process
+/// maintains a queue at a time.
 ///
 /// Writes the JSON event `maintained` to standard output after each round, or `failed` if the first
 /// round fails.
@@ -62,7 +63,15 @@ pub(crate) struct Args {
     compact: bool,
 
     /// Keep messages that a subscription hasn't acknowledged, however old they are
-    #[arg(long)]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_value_t = true,
+        default_missing_value = "true",
+        action = ArgAction::Set
+    )]
     keep_unacknowledged: bool,
 
     /// Only say what one round would expire, and which subscriptions haven't acknowledged it.
@@ -136,7 +145,7 @@ async fn print_preview(queue: &Queue, options: &RetentionOptions) -> Result<Exit
 }
 
 /// Summarizes a round of maintenance in human-readable lines.
-fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
+fn summary(round: &Maintained, seconds: f64) -> Vec<String> {
     let expired = grouped(round.expired_files);
     let compacted = grouped(round.compacted_files);
     let data = grouped(round.deleted_data_files);
@@ -154,11 +163,6 @@ fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
             "A later round deletes those data files, after --deleted-file-retention.".to_owned(),
         );
     }
-    if args.keep_unacknowledged {
-        lines.push(
-            "Unacknowledged messages are kept. `s3mq stats` shows who holds them back.".to_owned(),
-        );
-    }
     lines
 }
 
@@ -173,7 +177,10 @@ async fn run_rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
             Ok(maintained) => {
                 has_succeeded = true;
                 let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
-                let summary = summary(&maintained, seconds, args);
+                let summary = summary(&maintained, seconds);
+                for behind in &maintained.held_back {
+                    eprint_warning(&held_back_warning(&queue.url(), behind));
+                }
                 print_json(&Event::Maintained(MaintenanceRound {
                     maintained,
                     started_us,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clap::Args as ClapArgs;
+use clap::{ArgAction, Args as ClapArgs};
 
 use crate::cli::flags::checkpoints::CheckpointFlags;
 use crate::cli::flags::client::ClientFlags;
@@ -154,7 +154,16 @@ struct ProducerArgs {
 
     /// With --retention, keep messages that a subscription hasn't acknowledged, however old they
     /// are
-    #[arg(long, requires = "retention")]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_value_t = true,
+        default_missing_value = "true",
+        action = ArgAction::Set,
+        requires = "retention"
+    )]
     keep_unacknowledged: bool,
 
     #[command(flatten)]

@@ -9,7 +9,7 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::model::units::grouped;
-use crate::output::queue_text::summary_lines;
+use crate::output::queue_text::{held_back_warning, summary_lines};
 use crate::output::text_table_pointing_to;
 use crate::process::signals;
 use crate::terminal::console::{eprint_warning, print_json, print_verbatim};
@@ -95,6 +95,7 @@ async fn show(args: Args) -> Result<Exit, Failure> {
             if !args.json && args.subscription.is_none() {
                 print_summary(&queue).await;
             }
+            warn_of_held_back(&queue, &all_stats).await;
             return Ok(Exit::Ok);
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -121,6 +122,25 @@ async fn print_summary(queue: &Queue) {
         // A subscription may be waiting for its table.
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => eprint_warning(&format!("cannot describe the queue: {error}")),
+    }
+}
+
+/// Warns of each shown subscription that holds messages beyond the retention.
+async fn warn_of_held_back(queue: &Queue, shown: &[SubscriptionStats]) {
+    if shown.iter().all(|stats| stats.backlog == 0) {
+        return;
+    }
+    let held_back = match queue.held_back().await {
+        Ok(held_back) => held_back,
+        Err(error) => {
+            eprint_warning(&format!("cannot tell what retention keeps: {error}"));
+            return;
+        }
+    };
+    for behind in &held_back {
+        if shown.iter().any(|stats| stats.name == behind.name) {
+            eprint_warning(&held_back_warning(&queue.url(), behind));
+        }
     }
 }
 

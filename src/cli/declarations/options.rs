@@ -198,7 +198,7 @@ fn table() -> Vec<Declaration> {
             .summary(&[RUNS, MAINTAIN], "How long messages are kept: 1h, 7d"),
         option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
             .own_client(NO_RETENTION)
-            .summary(&[MAINTAIN], "Keep what a subscription hasn't acknowledged"),
+            .summary(&[MAINTAIN], "Wait for subscriptions [default: true]"),
         table("preload-versions", &[RUNS]).varies(),
         table("append-to-existing", &[PRODUCER, SEND])
             .also(General, &[PRELOAD, CHECKPOINT])

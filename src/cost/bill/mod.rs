@@ -45,19 +45,19 @@ const CHECKPOINT_GROWTH: f64 = 0.05;
 /// The page size of a LIST response, in keys.
 const KEYS_PER_LIST: f64 = 1_000.0;
 /// The requests that a round of retention sends even if the table has nothing new. They are for the
-/// round's lease, for opening the table, and for the checkpoint.
+/// round's lease, for opening the table, for finding its subscriptions, and for the checkpoint.
 const EMPTY_ROUND: Load = Load {
     puts: 4.0,
     gets: 35.0,
-    lists: 6.0,
+    lists: 10.0,
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
 /// Like `EMPTY_ROUND`, but for a table whose log is so long that opening it uses GETs instead of
-/// LISTs. The one remaining LIST finds the subscriptions.
+/// LISTs. The remaining LISTs find the subscriptions.
 const EMPTY_ROUND_OF_A_LONG_LOG: Load = Load {
     gets: 250.0,
-    lists: 1.0,
+    lists: 5.0,
     ..EMPTY_ROUND
 };
 /// The fixed requests for truncating a long log; listing the expired entries is counted separately.
@@ -497,14 +497,7 @@ mod tests {
         .unwrap();
         let store = command::connect(config, |_| None).await.unwrap();
         let queue = Queue::at(&store, "t".parse().unwrap()).unwrap();
-        let options = RetentionOptions {
-            retention: Duration::from_secs(86_400),
-            deleted_file_retention: DELETED_FILE_RETENTION.as_duration(),
-            compact: false,
-            files_a_commit: RetentionOptions::FILES_A_COMMIT,
-            keep_unacknowledged: false,
-            clear_append_only: false,
-        };
+        let options = RetentionOptions::new(Duration::from_secs(86_400));
 
         let prices = info_of("").pricing.prices;
         let mut stored_files = 0.0;

@@ -45,6 +45,9 @@ fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::NoKeys => "give another --lake-path, or leave --keys out",
         Remedy::NoDueTimes => "give another --lake-path, or leave --payload-file out",
         Remedy::KeepUnacknowledged => "--keep-unacknowledged keeps them",
+        Remedy::ExpireUnacknowledged => {
+            "repair that, or give --keep-unacknowledged=false to expire messages all the same"
+        }
         Remedy::ClearAppendOnly => "--clear-append-only changes that",
         Remedy::AddColumns => "--add-columns adds it",
         Remedy::OtherPrefix => "give another --prefix",

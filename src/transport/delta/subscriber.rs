@@ -312,8 +312,7 @@ impl transport::Receiver for Subscriber {
                 let last = versions.end();
                 tracing::error!(
                     "versions {first}-{last} were removed from the table before they were \
-                     acknowledged; what they held isn't known (s3mq maintain --keep-unacknowledged \
-                     keeps such versions)"
+                     acknowledged; what they held isn't known"
                 );
                 Received::Nothing
             }

@@ -104,9 +104,7 @@ fn failed(problem: String) -> Checkpointed {
 pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknowledged: bool) {
     let mut arguments = command_line("maintain", &flags);
     arguments.push(format!("--retention={retention}s"));
-    if keep_unacknowledged {
-        arguments.push("--keep-unacknowledged".to_owned());
-    }
+    arguments.push(format!("--keep-unacknowledged={keep_unacknowledged}"));
 
     let pause = RetentionOptions::pause_for(retention.as_duration());
     loop {

@@ -204,7 +204,6 @@ mod queue {
         EndOfStream { by count committed_us version }
         Foreign { first count is_at_least }
         LostFile { version position path rows origin reason }
-        Maintained { expired_files compacted_files deleted_log_files deleted_data_files requests }
         Origin { by first_seq rows }
         Owned { tables foreign }
         Position { version file message }

@@ -1,10 +1,12 @@
 //! Decides up to which time a round removes messages, and which subscriptions are behind that time.
 //! A subscription is behind in a version if its backlog has a message of that version.
 
+use std::fmt;
 use std::time::Duration;
 
 use super::RetentionOptions;
-use crate::error::CoreError;
+use crate::duration::rounded_down;
+use crate::error::{CoreError, ErrorKind};
 use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
@@ -16,14 +18,39 @@ use crate::table::open::OpenedTable;
 /// at the store.
 const MAX_COMMIT_TIME: Duration = Duration::from_secs(600);
 
+/// A subscription that hasn't acknowledged messages which are near or beyond their retention.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SubscriptionBehind {
+    /// The subscription's name.
+    pub name: SubscriptionName,
+    /// The version of its oldest unacknowledged message.
+    pub version: u64,
+    /// The age of that message; `None` if its log entry can't be read.
+    pub age: Option<Duration>,
+}
+
+impl fmt::Display for SubscriptionBehind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, version, age } = self;
+        write!(
+            f,
+            "the subscription `{name}` holds messages beyond the retention, from version {version} on"
+        )?;
+        match age {
+            Some(age) => write!(f, ", and the oldest is {} old", rounded_down(*age)),
+            None => Ok(()),
+        }
+    }
+}
+
 /// Times are Unix milliseconds of the store's clock.
 pub(super) struct Cutoffs {
     /// Messages from before this time expire.
     pub messages_ms: i64,
     /// Log entries from before this time may be deleted. It is never after `messages_ms`.
     pub log_ms: i64,
-    /// The subscriptions that lose messages or hold them back, each with the first such version.
-    pub behind: Vec<(SubscriptionName, u64)>,
+    /// The subscriptions that lose messages or hold them back.
+    pub behind: Vec<SubscriptionBehind>,
 }
 
 impl Cutoffs {
@@ -36,6 +63,16 @@ impl Cutoffs {
         }
     }
 
+    /// The subscriptions for which messages stay that are older than the retention.
+    pub(super) fn held_back(mut self, options: &RetentionOptions) -> Vec<SubscriptionBehind> {
+        if !options.keep_unacknowledged {
+            return Vec::new();
+        }
+        self.behind
+            .retain(|behind| behind.age.is_none_or(|age| age > options.retention));
+        self.behind
+    }
+
     /// The cutoffs of a round that goes ahead. It warns of each subscription that loses messages.
     pub(super) async fn for_round(
         lake: &Lake,
@@ -44,7 +81,8 @@ impl Cutoffs {
         now_ms: i64,
     ) -> Result<Self, CoreError> {
         if options.keep_unacknowledged {
-            let subscriptions = confirmed_subscriptions(lake, table).await?;
+            let subscriptions = confirmed_subscriptions(lake, table).await;
+            let subscriptions = subscriptions.map_err(|error| unreadable(lake, error))?;
             return Self::new(lake, table, options, now_ms, subscriptions).await;
         }
 
@@ -58,7 +96,7 @@ impl Cutoffs {
                 Self::by_age(options, now_ms)
             }
         };
-        for (name, version) in &cutoffs.behind {
+        for SubscriptionBehind { name, version, .. } in &cutoffs.behind {
             tracing::warn!(
                 "{place}: messages expire that the subscription `{name}` has not acknowledged, \
                  from version {version} on; {}",
@@ -93,6 +131,7 @@ impl Cutoffs {
             lake,
             oldest: lake.oldest_version().await?.unwrap_or(0),
             latest: table.version,
+            now_ms,
             expires_ms: cutoffs.messages_ms,
             keeps_unacknowledged: options.keep_unacknowledged,
         };
@@ -102,21 +141,26 @@ impl Cutoffs {
                 cutoffs.messages_ms = cutoffs.messages_ms.min(needs.messages_ms);
                 cutoffs.log_ms = cutoffs.log_ms.min(needs.log_ms).min(needs.messages_ms);
             }
-            if let Some(version) = needs.behind_in {
-                tracing::info!(
-                    "the subscription {} is behind from version {version} on",
-                    subscription.name
-                );
-                cutoffs.behind.push((subscription.name, version));
-            }
+            cutoffs.behind.extend(needs.behind);
         }
         Ok(cutoffs)
     }
 }
 
+/// The error of a round that can't tell what a subscription needs.
+fn unreadable(lake: &Lake, error: CoreError) -> CoreError {
+    if error.kind() == ErrorKind::Unavailable {
+        return error;
+    }
+    let remedy = lake.store().words(Remedy::ExpireUnacknowledged);
+    let problem =
+        format!("a subscription can't be read, so nothing was deleted ({error}); {remedy}");
+    lake.cannot("maintain", problem)
+}
+
 /// What a subscription needs of the expiring part of a table.
 struct Needs {
-    behind_in: Option<u64>,
+    behind: Option<SubscriptionBehind>,
     /// The time from which it needs messages.
     messages_ms: i64,
     /// The time from which it needs log entries. A consumer that finds a version gone reports a loss,
@@ -129,6 +173,7 @@ struct BacklogSearch<'a> {
     lake: &'a Lake,
     oldest: u64,
     latest: u64,
+    now_ms: i64,
     expires_ms: i64,
     keeps_unacknowledged: bool,
 }
@@ -137,9 +182,14 @@ impl BacklogSearch<'_> {
     async fn needs_of(&self, subscription: &SubscriptionProgress) -> Result<Needs, CoreError> {
         let mark = subscription.mark_delete();
         let mut needs = Needs {
-            behind_in: None,
+            behind: None,
             messages_ms: i64::MAX,
             log_ms: i64::MAX,
+        };
+        let behind = |version, age| SubscriptionBehind {
+            name: subscription.name.clone(),
+            version,
+            age,
         };
         // A snapshot has the rows of all earlier versions, so any of them may be unacknowledged.
         let mut first = self.oldest;
@@ -154,7 +204,7 @@ impl BacklogSearch<'_> {
             let Ok(Some(entry)) = read.parse() else {
                 // The version is gone, so the subscription may need everything that is left.
                 needs.messages_ms = 0;
-                needs.behind_in = Some(version);
+                needs.behind = Some(behind(version, None));
                 break;
             };
             let since_ms = if self.keeps_unacknowledged {
@@ -175,7 +225,8 @@ impl BacklogSearch<'_> {
             let is_in_snapshot = mark.is_in_snapshot() && !entry.adds.is_empty();
             if is_in_snapshot || subscription.is_behind_in(self.lake, version, entry).await {
                 needs.messages_ms = needs.messages_ms.min(since_ms);
-                needs.behind_in = Some(version);
+                let age_ms = (self.now_ms - read.earliest_ms()).try_into().unwrap_or(0);
+                needs.behind = Some(behind(version, Some(Duration::from_millis(age_ms))));
                 break;
             }
         }

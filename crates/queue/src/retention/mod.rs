@@ -57,6 +57,7 @@ use self::append_only::open_for_removal;
 use self::change::{commit_nothing, expire};
 use self::compaction::compact;
 use self::cutoffs::Cutoffs;
+pub use self::cutoffs::SubscriptionBehind;
 use self::plan::{RoundPlan, Selection};
 pub(crate) use self::rounds::RetentionTask;
 use self::table_files::TableFiles;
@@ -132,6 +133,9 @@ pub struct Maintained {
     pub deleted_data_files: u64,
     /// The requests that the round sent, retries included.
     pub requests: Requests,
+    /// The subscriptions for which the round has kept messages beyond the retention.
+    #[serde(skip)]
+    pub held_back: Vec<SubscriptionBehind>,
 }
 
 /// How long the lease is held without a renewal.
@@ -285,18 +289,20 @@ async fn round(
         deleted_data_files = deleted.data_files,
         "a round of retention is done"
     );
+    let record = LastRound {
+        ended_ms: lake.store().now_ms(),
+        checked_version,
+        retention_seconds: options.retention.as_secs(),
+        kept_seconds: now_ms.abs_diff(cutoffs.log_ms) / 1_000,
+        keeps_unacknowledged: options.keep_unacknowledged,
+    };
     let maintained = Maintained {
         expired_files,
         compacted_files,
         deleted_log_files: deleted.log_files,
         deleted_data_files: deleted.data_files,
         requests,
-    };
-    let record = LastRound {
-        ended_ms: lake.store().now_ms(),
-        checked_version,
-        retention_seconds: options.retention.as_secs(),
-        kept_seconds: now_ms.abs_diff(cutoffs.log_ms) / 1_000,
+        held_back: cutoffs.held_back(options),
     };
     Ok(FinishedRound { maintained, record })
 }

@@ -1,17 +1,18 @@
 //! Finds out what a round would expire, and writes nothing.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use super::compaction::is_small;
-use super::cutoffs::Cutoffs;
+use super::cutoffs::{Cutoffs, SubscriptionBehind};
 use super::plan::{RoundPlan, Selection};
 use super::{RetentionOptions, log_cleanup};
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
-use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::count_messages;
 use crate::table::access::is_append_only;
+use crate::table::last_round::MaintenanceState;
 use crate::table::live_files::{TimedFile, fold_live_files};
 use crate::table::open::open;
 use crate::table::ownership::{IfForeign, check_writable};
@@ -24,9 +25,8 @@ pub struct RoundPreview {
     pub expired: FileTotals,
     /// The files that would stay.
     pub kept: FileTotals,
-    /// The subscriptions with unacknowledged messages that are older than the retention, each with
-    /// the version of the first such message.
-    pub subscriptions_behind: Vec<(SubscriptionName, u64)>,
+    /// The subscriptions that would lose messages or hold them back.
+    pub subscriptions_behind: Vec<SubscriptionBehind>,
 }
 
 /// A [`RoundPreview`], with what the round would do besides expiring files.
@@ -100,6 +100,19 @@ pub(crate) async fn preview(
         compacted_files,
         cleaned_messages: count_messages(lake, cleaned_versions).await?,
     })
+}
+
+/// The subscriptions for which a round like the last would now keep messages beyond the retention.
+pub(crate) async fn held_back(lake: &Lake) -> Result<Vec<SubscriptionBehind>, CoreError> {
+    let last_round = MaintenanceState::read(lake).await?.last_round;
+    let Some(round) = last_round.filter(|round| round.keeps_unacknowledged) else {
+        return Ok(Vec::new());
+    };
+    let options = RetentionOptions::new(Duration::from_secs(round.retention_seconds));
+    let lake = &lake.bound_to_one_table();
+    let table = open(lake).await?;
+    let cutoffs = Cutoffs::without_writes(lake, &table, &options, lake.store().now_ms()).await?;
+    Ok(cutoffs.held_back(&options))
 }
 
 fn as_live_file(file: &TimedFile) -> LiveFile {

@@ -26,6 +26,18 @@ impl RetentionOptions {
     /// How long a data file is kept by default after it has left the table.
     pub const DELETED_FILE_RETENTION: Duration = Duration::from_secs(86_400);
 
+    /// The default options for this retention.
+    pub fn new(retention: Duration) -> Self {
+        Self {
+            retention,
+            deleted_file_retention: Self::DELETED_FILE_RETENTION,
+            compact: false,
+            files_a_commit: Self::FILES_A_COMMIT,
+            keep_unacknowledged: true,
+            clear_append_only: false,
+        }
+    }
+
     /// The pause between two rounds of retention that a producer runs in the background.
     pub fn pause_for(retention: Duration) -> Duration {
         (retention / 10).clamp(MIN_PAUSE, Duration::from_secs(3600))
@@ -136,8 +148,17 @@ async fn since_last_round(lake: &Lake) -> Option<Duration> {
 /// does the work that is left.
 async fn run_round(lake: &Lake, options: &RetentionOptions, interval: Duration) -> Duration {
     let began = Instant::now();
-    if let Err(error) = maintain(lake, options).await {
-        tracing::warn!("a round of retention failed: {error}");
+    match maintain(lake, options).await {
+        Ok(maintained) => {
+            for behind in maintained.held_back {
+                tracing::warn!(
+                    "{}: {behind}; if nobody needs it, call `queue.delete_subscription(\"{}\")`",
+                    lake.describe(),
+                    behind.name
+                );
+            }
+        }
+        Err(error) => tracing::warn!("a round of retention failed: {error}"),
     }
     pause(options, interval, began.elapsed())
 }
@@ -149,12 +170,8 @@ mod tests {
     #[test]
     fn rounds_that_compact_come_less_often_as_they_take_longer() {
         let options = RetentionOptions {
-            retention: Duration::from_secs(86_400),
-            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
             compact: true,
-            files_a_commit: RetentionOptions::FILES_A_COMMIT,
-            keep_unacknowledged: false,
-            clear_append_only: false,
+            ..RetentionOptions::new(Duration::from_secs(86_400))
         };
         let after = |seconds| {
             pause(

@@ -80,6 +80,8 @@ pub enum Remedy {
     AddColumns,
     /// Use a store that gives the guarantees which a queue needs.
     OtherStore,
+    /// Let retention delete messages although a subscription may need them.
+    ExpireUnacknowledged,
 }
 
 /// A callback with which a program rewords a remedy, for example to name one of its flags. If it
@@ -117,6 +119,9 @@ impl Remedy {
             Self::ClearAppendOnly => "clear_append_only changes that",
             Self::OtherPrefix => "use another prefix",
             Self::KeepUnacknowledged => "keep_unacknowledged keeps them",
+            Self::ExpireUnacknowledged => {
+                "repair that, or turn keep_unacknowledged off to expire messages all the same"
+            }
             Self::Rows => "the option `rows`",
         }
     }

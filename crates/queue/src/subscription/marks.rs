@@ -92,7 +92,6 @@ pub(crate) async fn confirmed_subscriptions(
     table: &OpenedTable,
 ) -> Result<Vec<SubscriptionProgress>, CoreError> {
     let names = all_names(lake).await?;
-    let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
     let mut subscriptions = Vec::new();
     for (name, is_registered) in names {
         let object = cursor_object(lake, &name);
@@ -101,7 +100,7 @@ pub(crate) async fn confirmed_subscriptions(
             // The store is full, and the cursor is unknown. So retention must keep everything.
             return Ok(vec![SubscriptionProgress::unknown(name)]);
         };
-        let (mut cursor, _) = cursor.map_err(failed)?;
+        let (mut cursor, _) = cursor?;
         // The subscription was deleted, or a consumer failed while creating it.
         if cursor.state.is_deleted || (cursor.holder.is_none() && cursor.state.slots.is_empty()) {
             continue;
@@ -109,11 +108,9 @@ pub(crate) async fn confirmed_subscriptions(
         if !is_registered
             && let Some(registered) = lake.store().unless_full(register(lake, &name)).await
         {
-            registered.map_err(failed)?;
+            registered?;
         }
-        take_from_members(lake, &name, &mut cursor.state)
-            .await
-            .map_err(failed)?;
+        take_from_members(lake, &name, &mut cursor.state).await?;
         subscriptions.push(SubscriptionProgress::new(lake, name, cursor.state, table).await?);
     }
     Ok(subscriptions)

@@ -24,6 +24,9 @@ pub(crate) struct LastRound {
     /// How much of the log the round has kept. It exceeds the retention if a subscription is
     /// behind.
     pub kept_seconds: u64,
+    /// Whether the round has kept unacknowledged messages. Releases before 0.2.0 don't say.
+    #[serde(default)]
+    pub keeps_unacknowledged: bool,
 }
 
 impl LastRound {

@@ -10,8 +10,8 @@ use crate::log::lake::{Discovery, Lake};
 use crate::produce::preload::{PreloadOptions, Preloaded, Writers, preload};
 use crate::queue::preflight::{Preflights, SharedPreflight};
 use crate::queue::{Error, Queue};
-use crate::retention::preview::{RoundEffects, RoundPreview, preview};
-use crate::retention::{self, Maintained, RetentionOptions};
+use crate::retention::preview::{RoundEffects, RoundPreview, held_back, preview};
+use crate::retention::{self, Maintained, RetentionOptions, SubscriptionBehind};
 use crate::storage::{self, Prefix, Requests, Store};
 use crate::table::access::is_created_by_s3mq;
 use crate::table::checkpoint::{self, CheckpointOptions};
@@ -125,6 +125,11 @@ impl Queue {
         options: &'a RetentionOptions,
     ) -> BoxFuture<'a, Result<RoundEffects, Error>> {
         Box::pin(async move { Ok(preview(&self.lake, options).await?) })
+    }
+
+    /// The subscriptions that hold messages beyond the retention of the last round.
+    pub fn held_back(&self) -> BoxFuture<'_, Result<Vec<SubscriptionBehind>, Error>> {
+        Box::pin(async move { Ok(held_back(&self.lake).await?) })
     }
 
     pub fn summarize(&self) -> BoxFuture<'_, Result<QueueSummary, Error>> {

@@ -79,7 +79,7 @@ impl ProducerBuilder {
             add_columns: false,
             key: None,
             retention: None,
-            keep_unacknowledged: false,
+            keep_unacknowledged: true,
             compact: false,
             found: None,
         }
@@ -136,7 +136,7 @@ impl ProducerBuilder {
     /// use std::time::Duration;
     ///
     /// let week = Duration::from_secs(7 * 86_400);
-    /// let producer = queue.producer().retention(week).keep_unacknowledged(true).open().await?;
+    /// let producer = queue.producer().retention(week).open().await?;
     /// # Ok(()) }
     /// ```
     pub fn retention(self, retention: Duration) -> Self {
@@ -146,8 +146,8 @@ impl ProducerBuilder {
         }
     }
 
-    /// Makes [`retention`](Self::retention) keep messages that a subscription hasn't acknowledged,
-    /// however old they are.
+    /// Whether [`retention`](Self::retention) keeps messages that a subscription hasn't
+    /// acknowledged, however old they are. It does by default, and warns of each such subscription.
     pub fn keep_unacknowledged(self, keep_unacknowledged: bool) -> Self {
         Self {
             keep_unacknowledged,
@@ -326,12 +326,9 @@ impl ProducerBuilder {
 
     fn retention_options(&self) -> Option<RetentionOptions> {
         self.retention.map(|retention| RetentionOptions {
-            retention,
-            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
             compact: self.compact,
-            files_a_commit: RetentionOptions::FILES_A_COMMIT,
             keep_unacknowledged: self.keep_unacknowledged,
-            clear_append_only: false,
+            ..RetentionOptions::new(retention)
         })
     }
 

@@ -264,7 +264,7 @@ fn a_producer_that_closes_during_a_round_of_retention_releases_its_lease() {
         let builder = Queue::from_checked(world.lake.clone())
             .producer()
             .retention(RETENTION);
-        let producer = builder.keep_unacknowledged(true).open().await.unwrap();
+        let producer = builder.open().await.unwrap();
         while !world
             .held_leases()
             .iter()
