@@ -56,6 +56,10 @@ class IntegrityRound:
     def refuse_some(self) -> None:
         """A fifth of the messages wait for an hour, from more files than fit in the limit."""
         self.restart_store([])
+        # `s3mq consumer` takes only test messages.
+        self.table += "-of-tests"
+        for _ in range(FILES):
+            self.output("producer", "--rate=max", f"--messages={MESSAGES_A_FILE}")
         arguments = ["consumer", self.table, "--subscription=refuser", "--nack-rate=0.2", "--nack-delay-ms=3600000"]
         arguments += [f"--max-inflight-messages={3 * MESSAGES_A_FILE}", f"--expected-messages={FILES * MESSAGES_A_FILE}"]
         consumer = Process(self.binary, self.directory, "refuser", arguments, self.store.environment())

@@ -37,6 +37,7 @@ pub(super) fn consumer_error(error: ReceiveError) -> ConsumerError {
     match error {
         ReceiveError::Queue(error) => error.into_released().into(),
         ReceiveError::Sink(error) => error.into(),
+        ReceiveError::RealMessage { .. } => std::io::Error::other(error).into(),
     }
 }
 

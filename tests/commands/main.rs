@@ -45,6 +45,7 @@ mod pause;
 mod pipes;
 mod plan;
 mod prefix;
+mod real_queues;
 mod released;
 mod report;
 mod roles;

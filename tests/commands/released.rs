@@ -323,12 +323,9 @@ fn released_subscriptions_go_on_where_they_were() {
                 serde_json::from_str::<Value>(&stats.exits(0).stdout).unwrap()["backlog"].take()
             };
             assert_eq!(backlog(), 50, "{release}: {name}");
-            let consumer = of_it("consumer --expected-messages 50 --lease-seconds 60")
-                .args(["--subscription-type", name])
-                .run();
-            consumer
-                .exits(0)
-                .check(consumer.event("consumed")["received"] == 50, name);
+            let received = of_it("receive --lease-seconds 60").run();
+            let count = received.exits(0).stdout.lines().count();
+            assert_eq!(count, 50, "{release}: {name}");
             assert_eq!(backlog(), 0, "{release}: {name}");
         }
     }

@@ -25,8 +25,8 @@ use s3mq_queue::storage::{LakePath, Needs};
 
 /// Measure the latency of a queue's messages, and discard them
 ///
-/// May be started before the queue exists. With --subscription it acknowledges the messages that it
-/// discards; `s3mq receive` prints them. Writes one JSON event a line to standard output (ready,
+/// May be started before the queue exists. With --subscription it acknowledges test messages, and
+/// exits with 2 at any other message. Writes one JSON event a line to standard output (ready,
 /// progress, received, subscription, consumed, failed).
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {

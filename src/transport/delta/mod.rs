@@ -15,6 +15,7 @@ mod store_errors;
 mod subscriber;
 mod table;
 mod tables;
+mod test_messages;
 mod upkeep;
 
 pub(crate) use delivery::Rows;

@@ -15,6 +15,11 @@ pub(crate) enum ReceiveError {
     Queue(#[from] Error),
     #[error("cannot write results: {0}")]
     Sink(#[from] io::Error),
+    #[error(
+        "version {version} has a message that is no test message, and this command would discard \
+         it; it stays in the subscription, so read it with `s3mq receive`"
+    )]
+    RealMessage { version: u64 },
 }
 
 impl From<Error> for Failure {
@@ -28,6 +33,7 @@ impl From<ReceiveError> for Failure {
         match error {
             ReceiveError::Queue(error) => consumer_failure(error.problem(), error.without_advice()),
             ReceiveError::Sink(_) => Self::runtime(error.to_string()),
+            ReceiveError::RealMessage { .. } => Self::usage(error.to_string()),
         }
     }
 }

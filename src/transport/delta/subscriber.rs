@@ -16,6 +16,7 @@ use super::delivery::{Rows, report_loss};
 use super::handler::{Handler, ReadyHandler};
 use super::link::Link;
 use super::queue_errors::ReceiveError;
+use super::test_messages::are_test_messages;
 use crate::measure::Follows;
 use crate::model::config::Subscribed;
 use crate::model::events::{Ended, Event, SubscriptionSummary, progress_ticks};
@@ -177,6 +178,19 @@ impl Active {
         }
     }
 
+    /// Fails unless these are test messages, and then undoes their delivery.
+    fn refuse_real_messages(&mut self, messages: &Messages) -> Result<(), ReceiveError> {
+        let rows = Rows::OfSubscription(messages.clone());
+        if are_test_messages(&rows) {
+            return Ok(());
+        }
+        if let Some(handler) = &self.current {
+            handler.inbox.take_back(messages);
+        }
+        let version = messages.part().batch.version;
+        Err(ReceiveError::RealMessage { version })
+    }
+
     /// Notes whether the subscription has work. It has while new messages are committed. Once
     /// this member has finished its part of the streams, it waits for the others like a standby.
     fn note_work(&mut self, until: Until) {
@@ -300,6 +314,10 @@ impl transport::Receiver for Subscriber {
 
         let received = match delivery? {
             Delivery::Messages(messages) => {
+                // A bench has checked its table, and saves the time of checking each message.
+                if !self.link.queue.is_for_test_messages() {
+                    active.refuse_real_messages(&messages)?;
+                }
                 if !active.has_members {
                     self.link.sample();
                 }
@@ -373,6 +391,13 @@ impl transport::Receiver for Subscriber {
         let Some(active) = self.active.take() else {
             return error;
         };
+        if matches!(error, ReceiveError::RealMessage { .. }) {
+            // Without a clean close, the next consumer would suspect the messages of a crash.
+            if let Err(cause) = active.close_in_time(Ended::Interrupted, &self.stop).await {
+                tracing::warn!("the subscription could not be closed: {cause}");
+            }
+            return error;
+        }
         let so_far = active.figures_so_far();
         // The dispatcher's error replaces the handler's error, because it has more detail.
         if let Err(cause) = active.dispatcher.end().await {

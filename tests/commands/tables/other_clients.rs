@@ -380,11 +380,17 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
         "--producers",
         "2",
     ];
-    for more in [&["--subscription", "late"][..], &[]] {
-        let event = last_event(&stdout(run(s3mq(store, &arguments).args(more)), 0));
-        assert_eq!(event["received"].as_u64(), Some(80), "{event}");
-        assert_eq!(event["lost_files"].as_u64(), Some(0), "{event}");
-    }
+    let event = last_event(&stdout(run(&mut s3mq(store, &arguments)), 0));
+    assert_eq!(event["received"].as_u64(), Some(80), "{event}");
+    assert_eq!(event["lost_files"].as_u64(), Some(0), "{event}");
+    let subscribed = [
+        "receive",
+        "--lake-path",
+        &prefix(&lake),
+        "--subscription=late",
+    ];
+    let received = stdout(run(&mut s3mq(store, &subscribed)), 0);
+    assert_eq!(received.lines().count(), 80);
 
     // The log's own files are still lost to whoever asks for them.
     let from_the_log = run(s3mq(store, &arguments).args(["--start", "0"]));

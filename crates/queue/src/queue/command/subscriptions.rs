@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::SubscriptionSettings;
 use crate::queue::{Error, Queue, name_of};
 use crate::subscription::{
-    Delivery, Dispatcher, Receiver, Subscription, SubscriptionHandle, SubscriptionMonitor,
-    SubscriptionStats,
+    Delivery, Dispatcher, Messages, Receiver, Subscription, SubscriptionHandle,
+    SubscriptionMonitor, SubscriptionStats,
 };
 use crate::subscription_spec::SubscriptionName;
 
@@ -112,6 +112,11 @@ impl Inbox {
     /// Waits for the next messages, and returns at most `max`. Cancel safe.
     pub async fn receive(&mut self, max: usize) -> Result<Delivery, Error> {
         Ok(self.0.receive(max).await?)
+    }
+
+    /// Undoes the delivery of these messages, before the consumer closes.
+    pub fn take_back(&self, messages: &Messages) {
+        self.0.undo_delivery(messages);
     }
 
     /// The number of further messages that the dispatcher may send to this inbox.

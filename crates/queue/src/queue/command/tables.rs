@@ -62,6 +62,10 @@ impl Queue {
         self
     }
 
+    pub fn is_for_test_messages(&self) -> bool {
+        self.lake.is_for_tests
+    }
+
     pub fn store(&self) -> &Store {
         self.lake.store()
     }

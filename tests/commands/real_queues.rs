@@ -1,0 +1,23 @@
+//! Commands leave a user's messages alone, unless their command line says otherwise.
+
+use crate::support::messages::{LONG_LEASE, received, send};
+use crate::support::store::Store;
+
+#[test]
+fn a_measuring_consumer_leaves_real_messages_in_their_subscription() {
+    let store = Store::start();
+    let produce = "producer --lake-path t --rate max --messages 5";
+    store.s3mq(produce).run().exits(0);
+    // The first message looks like a test message, but comes from `send`.
+    let lines = "1798761600.250000 paid\nshipped\n";
+    send(&store, "", lines).exits(0);
+
+    for kind in ["exclusive", "key_shared"] {
+        let subscription = format!("--subscription {kind} --subscription-type {kind}");
+        let consume = format!("consumer --lake-path t {subscription} {LONG_LEASE} --producers 2");
+        let refused = store.s3mq(&consume).run();
+
+        assert!(refused.exits(2).stderr.contains("is no test message"));
+        assert_eq!(received(&store, &subscription), lines);
+    }
+}
