@@ -534,27 +534,6 @@ fn lines_with_keys_are_not_taken_for_csv() {
 }
 
 #[test]
-fn a_producer_warns_before_it_adds_test_messages_to_a_real_queue() {
-    let store = Store::start();
-    send_bytes(&store, "", b"order\n");
-
-    for (path, warns) in [("t", true), ("new", false)] {
-        let producer = store
-            .s3mq(&format!(
-                "producer --lake-path {path} --rate 10 --messages 1"
-            ))
-            .run();
-
-        let stderr = &producer.exits(0).stderr;
-        assert_eq!(
-            stderr.contains("not created for test messages"),
-            warns,
-            "{stderr}"
-        );
-    }
-}
-
-#[test]
 fn a_failed_cleanup_of_the_preflight_does_not_fail_a_committed_send() {
     let faults = tempfile::NamedTempFile::new().unwrap();
     let rule = "[[rule]]\nmethod = 'POST'\naction = 'status'\nstatus = 501";

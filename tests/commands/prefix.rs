@@ -47,7 +47,7 @@ fn a_real_queue_in_the_place_of_a_rate_is_refused() {
         s3mq_clock::wall_us() / 1_000_000
     );
     let send = "send";
-    let measure = "producer --rate max --messages 5";
+    let measure = "producer --rate max --messages 5 --append-to-existing";
 
     let mut errors = Vec::new();
     for (prefix, commands, input) in [

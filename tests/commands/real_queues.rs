@@ -21,3 +21,22 @@ fn a_measuring_consumer_leaves_real_messages_in_their_subscription() {
         assert_eq!(received(&store, &subscription), lines);
     }
 }
+
+#[test]
+fn test_messages_go_to_a_real_queue_only_on_request() {
+    let store = Store::start();
+    send(&store, "", "paid\n").exits(0);
+    let produce = "producer --lake-path t --rate max --messages 5";
+
+    let producer = store.s3mq(produce).run();
+    let preload = store.s3mq("preload --lake-path t --versions 2").run();
+
+    snapshot!([producer.exits(2).errors(), preload.exits(2).errors()]);
+    assert_eq!(received(&store, ""), "paid\n");
+    store
+        .s3mq(produce)
+        .arg("--append-to-existing")
+        .run()
+        .exits(0);
+    assert_eq!(received(&store, "").lines().count(), 6);
+}

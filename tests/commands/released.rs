@@ -292,6 +292,7 @@ fn released_tables_are_appended_to_and_read_whole() {
         let store = with_table(release);
         store
             .s3mq("producer --lake-path table --rate max --messages 10 --producer-id 9")
+            .arg("--append-to-existing")
             .run()
             .exits(0);
         let consumer = store

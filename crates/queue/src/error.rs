@@ -272,6 +272,8 @@ pub enum Obstacle {
     LockHeld,
     /// An object that can't be replaced occupies the key of the prefix's lock.
     LockUnusable,
+    /// Test messages would go to a table that wasn't created for them.
+    RealQueue,
 }
 
 impl fmt::Display for Obstacle {
@@ -288,6 +290,9 @@ impl fmt::Display for Obstacle {
             Self::AppendOnly => f.write_str("it is append-only (delta.appendOnly=true)"),
             Self::LockHeld => f.write_str("it is in use"),
             Self::LockUnusable => f.write_str("that object is in the way"),
+            Self::RealQueue => {
+                f.write_str("it was not created for test messages, and may have real ones")
+            }
         }
     }
 }
@@ -299,6 +304,7 @@ impl Obstacle {
             Self::MissingColumn(OptionalColumn::DueUs) => Remedy::NoDueTimes,
             Self::AppendOnly => Remedy::ClearAppendOnly,
             Self::LockHeld | Self::LockUnusable => Remedy::OtherPrefix,
+            Self::RealQueue => Remedy::AppendToExisting,
         }
     }
 

@@ -255,7 +255,7 @@ impl GroupCommitArgs {
 #[derive(Clone, Copy, Debug, Args)]
 pub struct WriteArgs {
     /// Also write to a table that s3mq didn't create, or create one in a place that holds other
-    /// files. Otherwise both are refused
+    /// files. `producer` and `preload` also need it for a queue that isn't one of test messages
     #[arg(long)]
     pub append_to_existing: bool,
 }

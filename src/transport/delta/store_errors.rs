@@ -48,6 +48,9 @@ fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::ExpireUnacknowledged => {
             "repair that, or give --keep-unacknowledged=false to expire messages all the same"
         }
+        Remedy::AppendToExisting => {
+            "give another --lake-path, or --append-to-existing to write there all the same"
+        }
         Remedy::ClearAppendOnly => "--clear-append-only changes that",
         Remedy::AddColumns => "--add-columns adds it",
         Remedy::OtherPrefix => "give another --prefix",

@@ -11,7 +11,7 @@ use super::ownership::{IfForeign, check_writable};
 use super::schema::has_rows;
 use super::writing::check_key;
 use crate::data::columns::OptionalColumn;
-use crate::error::CoreError;
+use crate::error::{CoreError, Obstacle};
 use crate::log::lake::Lake;
 
 /// Opens a table for appending bytes, and creates it if it doesn't exist. Fails if we may not write
@@ -29,7 +29,7 @@ pub(crate) fn open_for_bytes<'a>(
         Access::Write.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_writable(lake, &opened.protocol, &opened.metadata, if_foreign).await?;
         check_columns(lake, &opened.metadata, columns)?;
-        warn_of_real_queue(lake, &opened);
+        refuse_real_queue(lake, &opened, if_foreign)?;
         Ok(opened)
     })
 }
@@ -54,18 +54,21 @@ pub(crate) fn open_for_rows<'a>(
         access.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_key(&opened.metadata, key).map_err(|reason| access.refused(lake, reason))?;
         check_writable(lake, &opened.protocol, &opened.metadata, if_foreign).await?;
-        warn_of_real_queue(lake, &opened);
+        refuse_real_queue(lake, &opened, if_foreign)?;
         Ok(opened)
     })
 }
 
-/// Warns if test messages are about to go to a table that wasn't created for them.
-fn warn_of_real_queue(lake: &Lake, table: &OpenedTable) {
-    if lake.is_for_tests && !is_for_test_messages(&table.metadata) {
-        tracing::warn!(
-            "{} was not created for test messages, and its consumers will receive them; if it has \
-             real messages, interrupt this command and use another path",
-            lake.describe()
-        );
+/// Fails if test messages would go to a table that wasn't created for them, unless the user has
+/// allowed any table.
+fn refuse_real_queue(
+    lake: &Lake,
+    table: &OpenedTable,
+    if_foreign: IfForeign,
+) -> Result<(), CoreError> {
+    let is_real = !is_for_test_messages(&table.metadata);
+    if lake.is_for_tests && is_real && if_foreign == IfForeign::Refuse {
+        return Err(lake.obstructed(Obstacle::RealQueue));
     }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Classifies errors for the command, which needs more than an error's kind to choose its exit code
 //! and its advice.
 
-use crate::error::{CoreError, ErrorKind, Foreign};
+use crate::error::{CoreError, ErrorKind, Foreign, Obstacle};
 use crate::queue::Error;
 
 /// The errors that the command treats differently.
@@ -38,6 +38,10 @@ impl Error {
             Some(CoreError::CleanedAway { .. }) => Problem::CleanedAway,
             Some(CoreError::RowsRemoved { .. }) => Problem::RowsRemoved,
             Some(CoreError::NoTable(_)) => Problem::NoTable,
+            Some(CoreError::Obstructed {
+                obstacle: Obstacle::RealQueue,
+                ..
+            }) => Problem::Options,
             // For compatibility, these errors keep the exit code of a general failure, unlike the
             // other errors of their kinds.
             Some(CoreError::OutsideLog { .. } | CoreError::Vanished { .. }) => Problem::Other,
