@@ -40,3 +40,17 @@ fn test_messages_go_to_a_real_queue_only_on_request() {
         .exits(0);
     assert_eq!(received(&store, "").lines().count(), 6);
 }
+
+#[test]
+fn no_variable_names_what_clean_deletes() {
+    let store = Store::start();
+    send(&store, "", "paid\n").exits(0);
+
+    for variable in ["S3MQ_LAKE_PATH", "S3MQ_PREFIX"] {
+        let of_a_run = store.s3mq("clean --run s3://s3mq/run --yes");
+        of_a_run.env(variable, "t").run().exits(0);
+        store.s3mq("clean --yes").env(variable, "t").run().exits(2);
+
+        assert_eq!(received(&store, ""), "paid\n", "{variable}");
+    }
+}

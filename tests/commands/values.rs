@@ -95,6 +95,12 @@ impl CommandOption {
         self.definition.get_action().takes_values()
     }
 
+    /// Only the command line names what `clean` deletes.
+    fn has_variable(&self) -> bool {
+        let names_data = ["lake-path", "prefix", "run", "results"].contains(&self.name.as_str());
+        self.command != "clean" || !names_data
+    }
+
     fn variable(&self) -> String {
         format!("S3MQ_{}", self.name.to_uppercase().replace('-', "_"))
     }
@@ -208,7 +214,7 @@ fn the_switches_of_all_commands_have_one_parser() {
     for option in options_where(CommandOption::is::<bool>) {
         if option.takes_value() {
             option.assert_accepts("Yes ");
-        } else {
+        } else if option.has_variable() {
             let command = s3mq(&option.command).env(&option.variable(), "perhaps");
             command.run().refuses(&["must be true or false"]);
         }
@@ -284,7 +290,11 @@ fn every_place_in_a_bucket_gets_a_warning_for_its_quotes() {
         };
         // The command ends after the warning, because it has no store and no rate.
         let command = s3mq(&format!("{} {required}", option.command));
-        let finished = command.env(&option.variable(), "'orders'").run();
+        let finished = if option.has_variable() {
+            command.env(&option.variable(), "'orders'").run()
+        } else {
+            command.arg(format!("--{}='orders'", option.name)).run()
+        };
         finished.check(
             finished.stderr.contains("the quotes in `'orders'`"),
             "a warning",

@@ -23,9 +23,10 @@ use s3mq_queue::{Lease, Queue};
 
 /// Delete what s3mq wrote: one queue, or everything below a prefix
 ///
-/// Objects and tables that s3mq didn't create are left alone, and queues that a bench is using are
-/// refused. Producers and consumers of a deleted queue stop with an error, and what they write
-/// until then is deleted too. The command also works on a store that is full.
+/// Only the command line says what is deleted, and no variable does. Objects and tables that s3mq
+/// didn't create are left alone, and queues that a bench is using are refused. Producers and
+/// consumers of a deleted queue stop with an error, and what they write until then is deleted too.
+/// The command also works on a store that is full.
 #[derive(Debug, ClapArgs)]
 #[command(group = ArgGroup::new("place").args(["lake_path", "prefix"]))]
 pub(crate) struct Args {
@@ -34,8 +35,7 @@ pub(crate) struct Args {
     lake_path: Option<LakePath>,
 
     /// Delete all of s3mq's queues below this prefix of the bucket, including real ones
-    // Unlike the group, a conflict lets a typed --lake-path override S3MQ_PREFIX.
-    #[arg(long, value_name = "PREFIX", conflicts_with = "lake_path")]
+    #[arg(long, value_name = "PREFIX")]
     prefix: Option<Prefix>,
 
     /// Delete what a bench with this --run and its workers left in the bucket, except the results
@@ -68,11 +68,9 @@ async fn clean(
     stop: &CancellationToken,
 ) -> Result<Exit, Failure> {
     let has_tables = args.lake_path.is_some() || args.prefix.is_some();
-    let has_place = has_tables || args.run.is_some();
-    // If the user names a table or a run, cleaning Kafka as well requires an explicit flag. An
-    // environment variable must not widen the deletion.
-    let may_clean_kafka = !has_place
-        || given.has_flag(|flag| flag == "transport" || declared(flag).is_only_for_kafka());
+    // A variable may say how to reach Kafka, but only a flag says that Kafka is to be cleaned.
+    let may_clean_kafka =
+        given.has_flag(|flag| flag == "transport" || declared(flag).is_only_for_kafka());
     let cluster = if may_clean_kafka {
         args.transport.clone().with_implied_kafka(given).cluster()?
     } else {

@@ -156,6 +156,7 @@ fn table() -> Vec<Declaration> {
     let table = |name, commands| option(name, Table, commands).only(Delta);
     vec![
         option("lake-path", General, &[ROLES, PIPES, UPKEEP, CHECKPOINT])
+            .without_variable_in(&[CLEAN])
             .only(Delta)
             .summary(
                 &[ROLES, PIPES, UPKEEP],
@@ -163,6 +164,7 @@ fn table() -> Vec<Declaration> {
             ),
         table("prefix", &[RUNS])
             .also(General, &[CHECK, CLEAN])
+            .without_variable_in(&[CLEAN])
             .summary(&[BENCH], "Path in the bucket")
             .summary(&[CHECK], "Where to write test objects")
             .summary(&[CLEAN], "Delete all queues in this prefix, real ones too"),
@@ -395,6 +397,7 @@ fn kafka() -> Vec<Declaration> {
     vec![
         // Of two transports, `tune` runs only Delta.
         option("transport", Kafka, &[RUNS, ROLES, CHECK, CLEAN])
+            .without_variable_in(&[CLEAN])
             .varies()
             .value(Variants)
             .skipped_by(&[TUNE], includes_delta)
@@ -414,6 +417,7 @@ fn fleet() -> Vec<Declaration> {
     vec![
         option("run", Fleet, &[RUNS])
             .also(General, &[WORKER, CLEAN])
+            .without_variable_in(&[CLEAN])
             .own_to_tune()
             .summary(&[WORKER], "The path that the bench was given")
             .summary(&[CLEAN], "Delete what a bench with workers has left"),
@@ -472,7 +476,7 @@ fn upkeep() -> Vec<Declaration> {
         option("deleted-file-retention", General, &[MAINTAIN]),
         option("clear-append-only", General, &[MAINTAIN]),
         option("yes", General, &[CLEAN]).summary(&[CLEAN], "Don't prompt for confirmation"),
-        option("results", General, &[CLEAN]),
+        option("results", General, &[CLEAN]).without_variable_in(&[CLEAN]),
         option("versions", General, &[PRELOAD]).summary(&[PRELOAD], "How many versions to add"),
         option("columns", General, &[PRELOAD]),
         option("at-version", General, &[CHECKPOINT]),
