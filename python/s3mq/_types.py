@@ -51,8 +51,8 @@ class ProducerOptions(TypedDict, total=False):
     continue_after_outage: fail only the messages that have waited for `stall_timeout`, and send later ones once the
         store is back (default: False). A failed message may still be committed, but never twice, and never after a
         later one.
-    retention: expire the table's messages that are older than this, at least 10 s (default: never). Only one producer
-        of a table needs this option.
+    retention: expire the table's messages that are older than this, at least 10 s (default: never). Below an hour, it
+        must be text or a timedelta. Only one producer of a table needs this option.
     keep_unacknowledged: make retention keep the messages that a subscription hasn't acknowledged (default: True).
     compact: make retention also merge small data files, so that queries stay fast (default: False).
     schema: create a table of rows with these columns, as an Arrow schema or Delta's JSON. An existing table must have

@@ -7,7 +7,8 @@ use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDateTime, PyDelta, PyDict, PyInt, PyString, PyTuple};
 use s3mq_queue::{
-    ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, Schema, StartAt, SubscriptionBuilder,
+    ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, RetentionOptions, Schema, StartAt,
+    SubscriptionBuilder,
 };
 use serde::de::{DeserializeOwned, IntoDeserializer};
 use tokio::time::Instant;
@@ -87,6 +88,19 @@ impl<'a, 'py> Argument<'a, 'py> {
     pub(crate) fn duration(&self) -> PyResult<Duration> {
         Duration::try_from_secs_f64(self.seconds()?)
             .map_err(|_| self.invalid("give a finite time of 0 s or more"))
+    }
+
+    /// Like `duration`, but refuses a small number, which may be meant as hours or days.
+    fn retention(&self) -> PyResult<Duration> {
+        let retention = self.duration()?;
+        let is_number = self.value.extract::<f64>().is_ok();
+        if is_number && retention < RetentionOptions::MIN_WITHOUT_UNIT {
+            let number = retention.as_secs_f64();
+            return Err(self.invalid(format!(
+                "it has no unit; write \"{number}s\" for seconds, or \"{number}d\" for days"
+            )));
+        }
+        Ok(retention)
     }
 
     fn text(&self) -> PyResult<&str> {
@@ -221,7 +235,7 @@ pub(crate) fn set_producer_option(
         "commit_interval" => builder.commit_interval(argument.duration()?),
         "group_commit" => builder.group_commit(argument.switch()?),
         "continue_after_outage" => builder.continue_after_outage(argument.switch()?),
-        "retention" => builder.retention(argument.duration()?),
+        "retention" => builder.retention(argument.retention()?),
         "keep_unacknowledged" => builder.keep_unacknowledged(argument.switch()?),
         "compact" => builder.compact(argument.switch()?),
         "schema" => builder.schema(argument.schema()?),

@@ -198,7 +198,8 @@ WRONG: list[tuple[str, dict[str, Any], type[Exception]]] = [
     ("producer", {"commit_interval": float("nan")}, s3mq.InvalidError),
     ("producer", {"commit_interval": "500"}, s3mq.InvalidError),
     ("producer", {"commit_intervall": 1}, TypeError),
-    ("producer", {"retention": 1}, s3mq.InvalidError),
+    ("producer", {"retention": "1s"}, s3mq.InvalidError),
+    ("producer", {"retention": 14}, s3mq.InvalidError),
     ("producer", {"group_commit": "no"}, TypeError),
     ("producer", {"compression": "gzip"}, s3mq.InvalidError),
     ("producer", {"id": 1 << 31}, s3mq.InvalidError),
@@ -251,6 +252,7 @@ def test_failures_of_the_store_have_kinds(store: Store) -> None:
 def test_every_option_is_taken_and_described(store: Store) -> None:
     values: dict[str, object] = {"compression": "lz4", "encoding": "prefix", "type": "shared", "start": "earliest"}
     values |= {"schema": '{"type": "struct", "fields": [{"name": "id", "type": "long"}]}', "key": "id", "keys": False}
+    values["retention"] = "30s"
     openers: dict[type, Callable[..., Any]] = {
         s3mq.QueueOptions: lambda **options: store.queue(**options).consumer(),
         s3mq.ProducerOptions: store.queue().producer,

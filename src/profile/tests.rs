@@ -782,6 +782,7 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
             "subscription" => "['a', 'b']".to_owned(),
             "consumers" => consumers.to_string(),
             "producers" => producers.to_string(),
+            "retention" => "'100s'".to_owned(),
             _ => "100".to_owned(),
         });
 

@@ -157,7 +157,7 @@ fn varied_values_get_the_warnings_and_the_hints_of_their_options() {
     let flags = [
         "--vary=keys=100, 2,500, 7,500",
         "--vary=message-size=32,64,128KB",
-        "--vary=retention=1d,14,30",
+        "--vary=retention=1d,7200,14400",
         "--vary=commit-interval=1,5",
         "--producers=1,4",
         &format!("--vary=keys={}", too_many.join(",")),

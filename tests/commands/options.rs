@@ -60,6 +60,7 @@ fn two_values(option: &Arg) -> [String; 2] {
         "fail-on" => ["p99>10%", "p99>20%"],
         "kafka-config" | "tag" => ["linger.ms=1", "linger.ms=2"],
         "nack-rate" => ["0.1", "0.2"],
+        "retention" => ["7000", "8000"],
         "compression-ratio" => ["2", "3"],
         "delay" => ["list=1ms", "list=2ms"],
         "vary" => ["seed=1,2", "seed=3,4"],

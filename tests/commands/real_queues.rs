@@ -54,3 +54,20 @@ fn no_variable_names_what_clean_deletes() {
         assert_eq!(received(&store, ""), "paid\n", "{variable}");
     }
 }
+
+#[test]
+fn a_short_retention_needs_a_unit() {
+    let store = Store::start();
+    send(&store, "", "paid\n").exits(0);
+    let maintain = |options| {
+        store
+            .s3mq(&format!("maintain --lake-path t {options}"))
+            .run()
+    };
+
+    let messages = maintain("--retention 14");
+    let files = maintain("--retention 14s --deleted-file-retention 720");
+
+    snapshot!([messages.exits(2).errors(), files.exits(2).errors()]);
+    maintain("--retention 3600 --deleted-file-retention 720s").exits(0);
+}

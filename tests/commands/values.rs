@@ -158,7 +158,7 @@ fn helps_with_variables(value: &str) -> Vec<String> {
 fn every_number_has_the_same_spellings() {
     for option in options_where(CommandOption::is_number) {
         let number = if option.is::<Seconds>() {
-            "1_000"
+            "10_000"
         } else {
             "0_1"
         };

@@ -1,13 +1,9 @@
 //! `s3mq maintain`.
 
-use std::time::Duration;
-
 use clap::{ArgAction, Args as ClapArgs};
 use s3mq_queue::Maintained;
 
 use crate::cli::interrupt::unless_interrupted;
-use crate::cli::parsing::given_options::GivenOptions;
-use crate::cli::parsing::mistakes::short_retention_without_unit;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
@@ -24,9 +20,6 @@ use s3mq_clock::{monotonic_ns, wall_us};
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{ErrorKind, Queue, RetentionOptions};
 
-/// The pause after the warning about a retention that lacks its unit.
-const TIME_TO_INTERRUPT: Duration = Duration::from_secs(5);
-
 /// Delete messages that are older than the retention from a queue, its log and the store
 ///
 /// Runs one round, or with --every keeps running until it is interrupted. Producers and consumers
@@ -42,7 +35,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
-    /// How long to keep messages, at least 10s
+    /// How long to keep messages, at least 10s. Below an hour, it needs a unit
     #[arg(long, value_name = "SECONDS", value_parser = parse_retention)]
     retention: Seconds,
 
@@ -110,21 +103,13 @@ impl Args {
     }
 }
 
-pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let store = args.storage.resolve_lake(&args.lake_path)?;
     let stop = signals::watch(args.exit_on_stdin_eof)?;
-    let may_be_mistaken = short_retention_without_unit(&given.matches).is_some();
     let work = async {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
         if args.dry_run {
             return print_preview(&queue, &args.options()).await;
-        }
-        if may_be_mistaken && is_terminal(&std::io::stderr()) {
-            let seconds = TIME_TO_INTERRUPT.as_secs();
-            eprint_wrapped(&format!(
-                "The round begins in {seconds} s. Press Ctrl-C to stop it."
-            ));
-            tokio::time::sleep(TIME_TO_INTERRUPT).await;
         }
         run_rounds(&queue, &args).await
     };

@@ -84,7 +84,7 @@ impl Command {
                 Self::Check(args) => check::run(args, &given).await,
                 Self::Checkpoint(args) => checkpoint::run(args).await,
                 Self::Preload(args) => preload::run(args).await,
-                Self::Maintain(args) => maintain::run(args, &given).await,
+                Self::Maintain(args) => maintain::run(args).await,
                 Self::Subscription(args) => subscription::run(args).await,
                 Self::Stats(args) => stats::run(args).await,
                 Self::Clean(args) => clean::run(args, &given).await,

@@ -15,7 +15,6 @@ use crate::cli::declarations::{ValueKind, declared};
 use crate::cli::storage;
 use crate::model::assertion::Assertion;
 use crate::model::units::{parse_count, parse_number};
-use crate::model::variant::distinct;
 use crate::terminal::console::eprint_warning;
 use s3mq_queue::command::user_text::path_warning;
 
@@ -332,28 +331,6 @@ fn has_several_durations(text: &str) -> bool {
         .split_whitespace()
         .filter(|word| word.starts_with(|c: char| c.is_ascii_digit()));
     numbers.count() > 1
-}
-
-/// The seconds of a `--retention` that has no unit and is under an hour. The user may have meant
-/// days or hours.
-pub(crate) fn short_retention_without_unit(matches: &ArgMatches) -> Option<f64> {
-    let mut values = matches.try_get_raw("retention").ok()??;
-    let seconds = parse_number(values.next()?.to_str()?.trim())?;
-    (seconds < 3_600.0).then_some(seconds)
-}
-
-pub(super) fn warn_of_short_retention(given: &GivenOptions) {
-    let commands = given
-        .combinations
-        .iter()
-        .filter_map(|one| one.matches.subcommand());
-    let numbers = commands.filter_map(|(_, matches)| short_retention_without_unit(matches));
-    for number in distinct(numbers) {
-        eprint_warning(&format!(
-            "--retention {number} has no unit, so messages expire after {number} seconds; write \
-             {number}s, {number}h or {number}d"
-        ));
-    }
 }
 
 /// Whether `text` is a bare number that is small enough for a commit interval in seconds.

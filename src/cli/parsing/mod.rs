@@ -64,7 +64,6 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     mistakes::warn_of_odd_paths(&given);
     mistakes::warn_of_misread_lists(&given);
     mistakes::warn_of_reversed_objectives(&given.matches);
-    mistakes::warn_of_short_retention(&given);
     advice::remember_options(given.flags_by_option());
     transports::refuse_unused(&given)?;
     if let Some(file) = config_file::printed(&given) {

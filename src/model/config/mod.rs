@@ -17,7 +17,7 @@ use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::units::{Seconds, parse_ms};
+use crate::model::units::{Seconds, parse_ms, parse_number};
 use s3mq_queue::RetentionOptions;
 use s3mq_queue::storage::Prefix;
 
@@ -275,6 +275,11 @@ pub fn parse_deleted_file_retention(text: &str) -> Result<Seconds, String> {
 
 fn parse_at_least(min: Duration, text: &str) -> Result<Seconds, String> {
     let given = text.parse::<Seconds>()?;
+    if parse_number(text).is_some() && given.as_duration() < RetentionOptions::MIN_WITHOUT_UNIT {
+        return Err(format!(
+            "it has no unit; write {given}s for seconds, or {given}d for days"
+        ));
+    }
     if given.as_f64() < min.as_secs_f64() {
         return Err(format!("must be at least {} s", min.as_secs_f64()));
     }

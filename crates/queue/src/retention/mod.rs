@@ -111,6 +111,10 @@ impl RetentionOptions {
     /// on it to find their own files.
     pub const MIN_DELETED_FILE_RETENTION: Duration = crate::log::MIN_DELETED_FILE_RETENTION;
 
+    /// A retention below this time needs a unit, since its number may be meant as hours or days.
+    #[doc(hidden)]
+    pub const MIN_WITHOUT_UNIT: Duration = Duration::from_secs(3_600);
+
     /// How often a round lists all data files of an old table.
     #[doc(hidden)]
     pub const LISTING_INTERVAL: Duration = vacuum::LISTING_INTERVAL;

@@ -299,7 +299,12 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         ));
     }
     if let Some(retention) = run.retention {
-        options.push(option("retention", duration(retention.as_duration())));
+        let value = Code {
+            // Python refuses a small number without a unit.
+            python: format!("\"{retention}s\""),
+            ..duration(retention.as_duration())
+        };
+        options.push(option("retention", value));
     }
     options
 }

@@ -244,7 +244,7 @@ mod tests {
         assert_contains(
             &all.python,
             &[
-                r#"producer(commit_interval=0.5, group_commit=True, keys=True, compression="zstd", retention=3600)"#,
+                r#"producer(commit_interval=0.5, group_commit=True, keys=True, compression="zstd", retention="3600s")"#,
                 r#"send(b"paid", key="ann")"#,
                 r#"subscribe("a", type="key_shared", commit_interval=0.5)"#,
             ],
