@@ -118,7 +118,10 @@ mod tests {
         ([2, 1, 2, 1], "ForeignTable Foreign"),
         ([2, 2, 2, 2], "OtherType Missing"),
         // The consumer role has no option that causes these.
-        ([2, 2, 1, 1], "OtherKey OtherContent NotCumulative"),
+        (
+            [2, 2, 1, 1],
+            "InsideTable OtherKey OtherContent NotCumulative",
+        ),
     ];
 
     fn samples() -> BTreeMap<String, Error> {

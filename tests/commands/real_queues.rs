@@ -71,3 +71,25 @@ fn a_short_retention_needs_a_unit() {
     snapshot!([messages.exits(2).errors(), files.exits(2).errors()]);
     maintain("--retention 3600 --deleted-file-retention 720s").exits(0);
 }
+
+#[test]
+fn nothing_is_created_inside_another_table() {
+    let store = Store::start();
+    send(&store, "", "paid\n").exits(0);
+    let before = store.keys();
+
+    let mut errors = Vec::new();
+    for command in [
+        "send --lake-path t/events",
+        "send --lake-path t/queues/new/events --append-to-existing",
+        "bench --rate 10 --prefix t/bench",
+    ] {
+        let refused = store.s3mq(command).stdin_of("shipped\n").run();
+        errors.push(refused.exits(2).errors());
+    }
+
+    snapshot!(errors);
+    assert_eq!(store.keys(), before);
+    let beside = store.s3mq("send --lake-path t-events");
+    beside.stdin_of("shipped\n").run().exits(0);
+}

@@ -119,6 +119,11 @@ pub(crate) enum CoreError {
     #[error("{place} has {foreign}; use another place")]
     Foreign { place: String, foreign: Foreign },
     #[error(
+        "{place} lies inside the table at {outer}, whose VACUUM would delete its files; use a \
+         place outside that table"
+    )]
+    InsideTable { place: String, outer: String },
+    #[error(
         "the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages",
         versions(.missing)
     )]
@@ -330,6 +335,7 @@ impl CoreError {
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
             Self::OutsideLog { .. }
+            | Self::InsideTable { .. }
             | Self::OtherType { .. }
             | Self::OtherKey { .. }
             | Self::OtherContent { .. }

@@ -67,6 +67,10 @@ fn table_errors() -> Vec<CoreError> {
             place: place(),
             detail: detail(),
         },
+        InsideTable {
+            place: place(),
+            outer: "s3://bucket/".into(),
+        },
         NoTable(place()),
         Unsupported {
             action,

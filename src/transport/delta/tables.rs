@@ -106,6 +106,11 @@ impl Transport for Tables {
 
         let mut lock = self.lock.lock().await;
         if lock.is_none() {
+            // The directories of all rates lie in the same folders, so one of them is checked.
+            if let Some(rate) = rates.first() {
+                let directory = Queue::at(&self.store, self.prefix_of(&rate.to_string()))?;
+                directory.refuse_inside_table().await?;
+            }
             let now = DateTime::from_timestamp_micros(s3mq_clock::wall_us()).unwrap_or_default();
             let holder = format!(
                 "process {} since {}",

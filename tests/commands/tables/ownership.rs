@@ -235,7 +235,7 @@ async fn folders_of_a_console_are_no_hindrance(store: &TestStore) {
 /// Other clients' VACUUM deletes the files of a table that is within another one's directory.
 async fn tables_within_each_other_end_a_bench_before_it_starts(store: &TestStore) {
     let prefix = fresh_path("nested");
-    for path in ["500", "500/1000", "600"] {
+    for path in ["500/1000", "500", "600"] {
         let producer =
             format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/{path}");
         run(

@@ -521,6 +521,7 @@ mod tests {
                 matches!(
                     error,
                     CoreError::Storage(_)
+                        | CoreError::InsideTable { .. }
                         | CoreError::OtherKey { .. }
                         | CoreError::OtherContent { .. }
                 ),

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use super::access::{APPEND_ONLY, CREATED_BY, FIRST_ID, TEST_MESSAGES};
 use super::commit::{FIRST_PAUSE, TIP_MAY_BE_STALE, take_back_if_late};
 use super::marker::refuse_while_deleting;
+use super::nesting::refuse_inside_table;
 use super::ownership::{IfForeign, refuse_foreign_files};
 use super::schema::{HAS_ROWS, KEY_COLUMN};
 use crate::data::columns::{DATA, PRODUCER, SEQ};
@@ -28,6 +29,8 @@ pub(crate) type Column = (&'static str, &'static str);
 pub(crate) enum NewTable<'a> {
     /// A table of bytes, with these columns in addition to those that every message has.
     Bytes(&'a [Column]),
+    /// Like `Bytes`, for the dead letters of a queue. Its place follows from that of the queue.
+    DeadLetters(&'a [Column]),
     /// A table of rows, with exactly these columns. Earlier releases refuse the table, since it has
     /// no bytes in a column `data`.
     Rows {
@@ -47,7 +50,7 @@ impl<'a> NewTable<'a> {
 
     fn schema_string(self) -> String {
         let columns = match self {
-            Self::Bytes(columns) => columns,
+            Self::Bytes(columns) | Self::DeadLetters(columns) => columns,
             Self::Rows { schema, .. } => return schema.to_json(),
         };
         let of_every_message = [(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")];
@@ -74,7 +77,7 @@ impl<'a> NewTable<'a> {
 }
 
 /// Creates the table if it doesn't exist. Fails if files that s3mq didn't make are in its place,
-/// unless `if_foreign` allows that.
+/// unless `if_foreign` allows that, or if that place lies inside another table.
 pub(crate) async fn create_if_absent(
     lake: &Lake,
     table: NewTable<'_>,
@@ -93,9 +96,17 @@ pub(crate) async fn create_if_absent(
             IfForeign::Append => Ok(()),
         }
     };
-    let (marker_checked, files_checked) =
-        tokio::join!(refuse_while_deleting(lake, "create"), check_files);
+    let check_place = async {
+        match table {
+            NewTable::DeadLetters(_) => Ok(()),
+            _ => refuse_inside_table(lake).await,
+        }
+    };
+    let check_marker = refuse_while_deleting(lake, "create");
+    let (marker_checked, place_checked, files_checked) =
+        tokio::join!(check_marker, check_place, check_files);
     marker_checked?;
+    place_checked?;
     files_checked?;
     create(lake, table).await?;
     if let NewTable::Rows { schema, .. } = table {

@@ -31,6 +31,7 @@ pub(crate) mod last_checkpoint;
 pub(crate) mod last_round;
 pub(crate) mod live_files;
 pub(crate) mod marker;
+pub(crate) mod nesting;
 pub(crate) mod objects;
 pub(crate) mod open;
 pub(crate) mod open_to_append;

@@ -17,7 +17,7 @@ use crate::table::access::is_created_by_s3mq;
 use crate::table::checkpoint::{self, CheckpointOptions};
 use crate::table::open::open_if_there;
 use crate::table::summary::{QueueSummary, summarize};
-use crate::table::{bench_lock, clean, ownership};
+use crate::table::{bench_lock, clean, nesting, ownership};
 
 #[doc(hidden)]
 impl Queue {
@@ -151,6 +151,11 @@ impl Queue {
 
     pub async fn refuse_foreign(&self, directories: &[String]) -> Result<(), Error> {
         Ok(ownership::refuse_foreign(&self.lake, directories).await?)
+    }
+
+    /// Fails if this queue's path lies inside the folder of another table.
+    pub async fn refuse_inside_table(&self) -> Result<(), Error> {
+        Ok(nesting::refuse_inside_table(&self.lake).await?)
     }
 
     /// Returns the tables that s3mq made, each with its object count. Also returns a summary of the

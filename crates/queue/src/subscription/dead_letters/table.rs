@@ -253,7 +253,12 @@ impl DeadLetterTable {
         known_from: Position,
     ) -> Result<OpenDeadLetterTable, CoreError> {
         let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
-        create_if_absent(&self.lake, NewTable::Bytes(&columns), IfForeign::Refuse).await?;
+        create_if_absent(
+            &self.lake,
+            NewTable::DeadLetters(&columns),
+            IfForeign::Refuse,
+        )
+        .await?;
         let cached_lake = self.lake.with_log_cache();
         let table = open_for_bytes(&cached_lake, &[], IfForeign::Refuse).await?;
         self.checkpoints.opened((&table).into());
