@@ -523,7 +523,8 @@ fn a_line_that_a_guess_would_stop_at_is_rejected() {
 #[test]
 fn keys_for_a_queue_without_keys_get_advice_for_send() {
     let store = Store::start();
-    send(&store, "", "a\n").exits(0);
+    let without_keys = "producer --lake-path t --rate max --messages 1";
+    store.s3mq(without_keys).run().exits(0);
     snapshot!([send(&store, "-K :", "k:b\n").failure(1)]);
 }
 

@@ -93,3 +93,13 @@ fn nothing_is_created_inside_another_table() {
     let beside = store.s3mq("send --lake-path t-events");
     beside.stdin_of("shipped\n").run().exits(0);
 }
+
+#[test]
+fn a_queue_that_send_has_created_takes_keys_later() {
+    let store = Store::start();
+    send(&store, "", "paid\n").exits(0);
+
+    send(&store, "-K :", "ann:shipped\n").exits(0);
+
+    assert_eq!(received(&store, ""), "paid\nshipped\n");
+}

@@ -29,8 +29,7 @@ pub(crate) struct SendOptions {
     #[arg(long, value_enum, default_value = "lines")]
     format: RecordFormat,
 
-    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab. A table that
-    /// `send` creates has the column `key` only with this option
+    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
@@ -156,11 +155,13 @@ fn producer_builder(
         .id(UNSTAMPED_PRODUCER)
         .commit_interval(options.commit.interval())
         .group_commit(options.group_commit.is_on())
-        .keys(options.key_delimiter.is_some())
         .add_columns(options.add_columns)
         .compression(options.data_compression)
         .append_to_existing(options.write.append_to_existing)
         .checkpoints_by(checkpoints);
+    if options.key_delimiter.is_some() {
+        builder = builder.keys(true);
+    }
     if let Some(schema) = schema {
         builder = builder.schema(schema.clone());
     }
