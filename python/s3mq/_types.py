@@ -99,8 +99,8 @@ class ConsumerOptions(TypedDict, total=False):
     max_inflight_bytes: the limit for data that is fetched ahead or not yet acknowledged (default: 64 MiB, and up
         to 224 MiB of fetched data while more raises the throughput).
     key: the column that has the keys of rows, if the table doesn't name one. A subscription keeps it.
-    rows: deliver whole rows even if the table has a column `data` (default: False). A subscription keeps its first
-        choice.
+    rows: whether a table with a column `data` delivers whole rows, or that column alone. By default it delivers rows if
+        another writer has created it with further columns. A subscription keeps its first choice.
     ignore_removes: read past a version in which another writer removed rows, instead of failing (default: False).
         Rewritten rows come again.
     skip_change_commits: pass over such a version and any rows that it adds, with a warning in the log (default: False).

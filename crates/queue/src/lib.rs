@@ -40,8 +40,8 @@
 //! producer come in order. Messages of different producers come in the order of their commits. No
 //! committed message is skipped silently.
 //!
-//! If a table has a column `data`, each message is the bytes in that column. In any other table,
-//! each message is a row. Calls that take or return bytes use the row's JSON.
+//! In a queue of bytes, each message is the value of the column `data`. In any other table, each
+//! message is a row. Calls that take or return bytes use the row's JSON.
 //! [`MessageBatch::rows`] returns rows as Arrow batches, in the version of Arrow that this crate
 //! re-exports.
 //!

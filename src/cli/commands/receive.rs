@@ -11,8 +11,8 @@ use s3mq_queue::{Queue, StartAt};
 
 /// Print a queue's messages to standard output
 ///
-/// A table without a column `data` is printed as rows of JSON. Without --subscription it only reads
-/// from the store. Exits with 3 if committed messages are lost.
+/// Typed rows are printed as JSON. Without --subscription it only reads from the store.
+/// Exits with 3 if committed messages are lost.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket

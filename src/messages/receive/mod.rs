@@ -62,10 +62,17 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
-    /// Print whole rows as JSON even if the table has a column `data`; a subscription keeps the
-    /// choice that it was created with
-    #[arg(long)]
-    rows: bool,
+    /// Whether a table with a column `data` is printed as whole rows, or as that column alone. A
+    /// subscription keeps its first choice [default: rows if another writer's table has further
+    /// columns]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    rows: Option<bool>,
 
     /// The column that holds each row's key, if the table doesn't name one. A subscription
     /// remembers this choice
@@ -246,10 +253,12 @@ impl Receiver<'_> {
             .consumer()
             .start(start)
             .keys(self.options.prints_keys())
-            .rows(self.options.rows)
             .initial_inflight_bytes(INFLIGHT_BYTES)
             .skip_change_commits(self.options.skip_change_commits)
             .ignore_removes(self.options.ignore_removes);
+        if let Some(rows) = self.options.rows {
+            builder = builder.rows(rows);
+        }
         if let Some(column) = &self.options.key {
             builder = builder.key(column);
         }
@@ -316,7 +325,6 @@ impl Receiver<'_> {
             .needs_table(!options.follow)
             .start(start)
             .keys(options.prints_keys())
-            .rows(options.rows)
             .initial_inflight_bytes(INFLIGHT_BYTES)
             .skip_change_commits(options.skip_change_commits)
             .ignore_removes(options.ignore_removes)
@@ -324,6 +332,9 @@ impl Receiver<'_> {
             .ack_interval(Duration::from_millis(options.ack_interval_ms));
         if let Some(subscription_type) = options.subscription_type {
             builder = builder.subscription_type(subscription_type);
+        }
+        if let Some(rows) = options.rows {
+            builder = builder.rows(rows);
         }
         if let Some(column) = &options.key {
             builder = builder.key(column);

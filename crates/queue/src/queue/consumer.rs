@@ -48,7 +48,7 @@ impl ConsumerBuilder {
             options: ConsumerOptions {
                 with_keys: true,
                 with_earlier_ends: false,
-                reading: Reading::ANY,
+                reading: Reading::WHOLE,
                 ..ConsumerOptions::default()
             },
         }
@@ -102,8 +102,9 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Delivers the table's rows even if it has a column `data`. By default, the messages of such a
-    /// table are the values of that column, without its nulls.
+    /// Whether a table with a column `data` delivers whole rows, or only the values of that column
+    /// without its nulls. By default, it delivers rows if another writer has created it with
+    /// further columns.
     pub fn rows(mut self, rows: bool) -> Self {
         self.options.reading.choose_rows(rows);
         self

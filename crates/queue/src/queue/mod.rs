@@ -187,7 +187,7 @@ impl Queue {
         })
     }
 
-    /// The columns of the queue's table if the messages are rows; `None` if they are bytes, or
+    /// The columns of the queue's table if producers send rows to it; `None` if they send bytes, or
     /// there is no table.
     ///
     /// ```no_run

@@ -417,7 +417,7 @@ impl VersionCounter {
             keyed: 0..0,
             snapshot: None,
             skips_change_commits: state.skips_change_commits,
-            reading: state.reading(Reading::ANY),
+            reading: state.reading(Reading::WHOLE),
             layout,
             room,
         }

@@ -114,8 +114,9 @@ async fn seek(
 
     let before = read(lake, name).await?.state;
     let generation = before.next_generation();
-    let mut state = SubscriptionState::beginning_at(before.subscription_type, first)
-        .in_table(lake, &before.reading(Reading::ANY));
+    let mut state = SubscriptionState::beginning_at(before.subscription_type, first);
+    state.awaits_content = before.awaits_content;
+    let mut state = state.in_table(lake, &before.reading(Reading::WHOLE));
     for slot in state.slots.values_mut() {
         slot.generation = generation;
     }

@@ -53,6 +53,9 @@ pub(super) struct SubscriptionState {
     /// Whether the subscription was created to deliver rows even if the table has a column `data`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rows_are_chosen: bool,
+    /// Whether the subscription reads [`Content::Whole`], and hasn't seen yet what its table has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_content: bool,
     /// Whether the consumer that last wrote this state skips versions which remove rows. Only the
     /// count of the backlog depends on this field, so it does no harm that earlier releases drop
     /// it.
@@ -261,14 +264,18 @@ impl SubscriptionState {
             key,
             has_rows,
             rows_are_chosen,
+            awaits_content: self.awaits_content && reading.content == Content::Whole,
             ..self
         }
     }
 
     /// Returns `given`, with the settings that it leaves unspecified taken from the saved state.
     pub(super) fn reading(&self, given: Reading) -> Reading {
-        let content = if self.has_rows && given.content == Content::Any {
+        let content = if self.has_rows && given.content.is_open() {
             Content::Rows
+        } else if self.has_chosen_content() && given.content == Content::Whole {
+            // Bytes are numbered without the nulls, so the saved positions don't fit rows.
+            Content::Any
         } else {
             given.content
         };
@@ -283,6 +290,11 @@ impl SubscriptionState {
             key: given.key.or_else(|| self.key.clone()),
             ..given
         }
+    }
+
+    /// Whether the choice between bytes and rows is made.
+    fn has_chosen_content(&self) -> bool {
+        !self.slots.is_empty() && !self.awaits_content
     }
 
     /// A generation that is higher than that of any slot.
@@ -317,6 +329,9 @@ impl SubscriptionState {
                 ..Self::default()
             },
         };
+        if state.slots.is_empty() {
+            state.awaits_content = options.consumer.reading.content == Content::Whole;
+        }
         if let Some(table) = &state.table {
             lake.found_table(table, Creator::Unknown, state.mark_delete().version)?;
         }
@@ -353,7 +368,8 @@ impl SubscriptionState {
         reading: &Reading,
     ) -> Result<(), CoreError> {
         let differs = match reading.content {
-            Content::Rows => reading.rows_are_chosen && !self.has_rows && !self.slots.is_empty(),
+            Content::Rows => reading.rows_are_chosen && !self.has_rows && self.has_chosen_content(),
+            Content::Whole => false,
             // For compatibility, the low-level API must report any table of typed rows as
             // `Unsupported`.
             Content::Bytes if self.has_rows => {

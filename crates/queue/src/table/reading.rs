@@ -1,8 +1,7 @@
-//! Decides whether a table's messages are bytes or rows. If the table has a column `data` of binary
-//! or string, the messages are that column's values. Otherwise they are the table's rows.
+//! Decides whether a table's messages are its rows, or the bytes in its column `data`.
 
-use super::access::Access;
-use super::schema::{KEY_COLUMN, has_rows, layout, mapping, schema_string};
+use super::access::{Access, is_created_by_s3mq};
+use super::schema::{KEY_COLUMN, has_other_columns, has_rows, layout, mapping, schema_string};
 use super::unsupported::Unsupported;
 use crate::data::columns::{Layout, RowLayout};
 use crate::error::CoreError;
@@ -16,16 +15,24 @@ pub(crate) enum Content {
     #[default]
     Bytes,
     Rows,
-    /// Bytes or rows, whichever the table has.
+    /// Bytes if the table has a column `data`, and otherwise rows.
     Any,
+    /// Like `Any`, but rows if another writer's table has the user's columns beside `data`.
+    Whole,
+}
+
+impl Content {
+    /// Whether the table still has to decide between bytes and rows.
+    pub(crate) fn is_open(self) -> bool {
+        matches!(self, Self::Any | Self::Whole)
+    }
 }
 
 /// How a table is read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
     pub content: Content,
-    /// Whether the user explicitly asked for rows. Rows are then delivered even if the table has a
-    /// column `data`.
+    /// Whether rows are delivered even if the table has a column `data`.
     pub rows_are_chosen: bool,
     /// The key column to use if the table's properties don't name one.
     pub key: Option<String>,
@@ -37,6 +44,14 @@ pub(crate) struct Reading {
 impl Reading {
     pub(crate) const ANY: Self = Self {
         content: Content::Any,
+        rows_are_chosen: false,
+        key: None,
+        needs_key: false,
+    };
+
+    /// How the libraries and `s3mq receive` read by default.
+    pub(crate) const WHOLE: Self = Self {
+        content: Content::Whole,
         rows_are_chosen: false,
         key: None,
         needs_key: false,
@@ -64,7 +79,15 @@ impl Reading {
     }
 
     fn check(&mut self, protocol: &Protocol, metadata: &Metadata) -> Result<Layout, Unsupported> {
-        if self.content == Content::Any {
+        if self.content == Content::Whole && would_hide_columns(metadata) {
+            self.choose_rows(true);
+            if let Err(reason) = schema_for_reading(protocol, metadata) {
+                return Err(Unsupported::new(format!(
+                    "{reason}; to get only its column `data`, set the option for rows to false"
+                )));
+            }
+        }
+        if self.content.is_open() {
             self.content = if has_rows(metadata) {
                 Content::Rows
             } else {
@@ -132,6 +155,12 @@ impl Reading {
         }
         Ok(key.map(str::to_owned))
     }
+}
+
+/// Whether another writer's table has the user's columns beside a column `data`. Our own queues of
+/// bytes stay bytes, even if another client adds a column.
+fn would_hide_columns(metadata: &Metadata) -> bool {
+    !has_rows(metadata) && !is_created_by_s3mq(metadata) && has_other_columns(metadata)
 }
 
 /// The schema in which a table's rows are delivered.

@@ -27,6 +27,12 @@ pub(crate) fn has_rows(metadata: &Metadata) -> bool {
     !matches!(data_type, Some("binary" | "string"))
 }
 
+/// Whether a table of bytes has columns of the user's beside `data`, which a reader of bytes would
+/// leave out.
+pub(super) fn has_other_columns(metadata: &Metadata) -> bool {
+    declared(metadata).is_ok_and(|schema| !left_out_columns(&schema).is_empty())
+}
+
 /// The table's schema, as the JSON text in the log.
 pub(super) fn schema_string(metadata: &Metadata) -> Result<&str, Unsupported> {
     match &metadata.schema_string {
@@ -59,8 +65,14 @@ fn is_integer_named(field: &Declared, name: &str) -> bool {
         )
 }
 
+fn has_dead_letters(schema: &Declared) -> bool {
+    DEAD_LETTER
+        .iter()
+        .all(|(name, data_type)| schema.type_of(name) == Some(data_type))
+}
+
 /// The columns that are neither part of a message of bytes, nor the bookkeeping of s3mq or Pathway.
-fn left_out_columns(schema: &Declared, has_dead_letters: bool) -> Vec<String> {
+fn left_out_columns(schema: &Declared) -> Vec<String> {
     let mut known = vec![DATA];
     if schema
         .field(KEY)
@@ -71,7 +83,7 @@ fn left_out_columns(schema: &Declared, has_dead_letters: bool) -> Vec<String> {
     if schema.type_of(PRODUCER) == Some("integer") && schema.type_of(SEQ) == Some("long") {
         known.extend([PRODUCER, SEQ, DUE_US]);
     }
-    if has_dead_letters {
+    if has_dead_letters(schema) {
         known.extend(DEAD_LETTER.map(|(name, _)| name));
     }
     if pathway_diff(schema).is_some() {
@@ -119,17 +131,14 @@ pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout,
     let physical = |field| physical_column(field, mapping);
     let column = |name| schema.field(name).map(physical).transpose();
     let diff = pathway_diff(&schema).map(physical).transpose()?;
-    let has_dead_letters = DEAD_LETTER
-        .iter()
-        .all(|(name, data_type)| schema.type_of(name) == Some(data_type));
     Ok(Layout::Bytes(ByteLayout {
         data: column(DATA)?.ok_or_else(|| Unsupported::new("it has no column `data`"))?,
         seq: column(SEQ)?,
         key: column(KEY)?,
         due_us: column(DUE_US)?,
         diff,
-        has_dead_letters,
-        left_out: left_out_columns(&schema, has_dead_letters),
+        has_dead_letters: has_dead_letters(&schema),
+        left_out: left_out_columns(&schema),
     }))
 }
 

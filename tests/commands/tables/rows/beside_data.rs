@@ -25,7 +25,7 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
     let lake = &table(store).await;
     let queue = queue(store, lake).await;
 
-    assert_eq!(receive(store, lake, &["--rows"]), ROWS);
+    assert_eq!(receive(store, lake, &[]), ROWS);
 
     for kind in ["exclusive", "shared"] {
         let first = [
@@ -60,7 +60,11 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
     assert!(error.contains("created to deliver rows"), "{error}");
 
     assert_eq!(
-        receive(store, lake, &["--subscription", "bytes", "--count", "1"]),
+        receive(
+            store,
+            lake,
+            &["--subscription=bytes", "--rows=false", "--count=1"]
+        ),
         ["x"]
     );
     let as_rows = ["receive", "--subscription", "bytes", "--rows"];
@@ -80,7 +84,10 @@ async fn what_bytes_leave_out_is_warned_of_once() {
     s3mq(store, &ours, &["send", "-K", ":"], "a:x\nb:y\n").exits(0);
     let mut said = Vec::new();
     for lake in [table(store).await, with_null.lake, ours] {
-        for arguments in [&["receive"][..], &["receive", "--subscription", "s"]] {
+        for arguments in [
+            &["receive", "--rows=false"][..],
+            &["receive", "--rows=false", "--subscription", "s"],
+        ] {
             let received = s3mq(store, &lake, arguments, "");
             assert_eq!(received.exits(0).stdout, "x\ny\n");
             said.push(received.errors());

@@ -242,7 +242,6 @@ fn state_to_save(
     progress: Arc<Mutex<ConsumerProgress>>,
 ) -> impl Fn() -> SubscriptionState + Send + use<> {
     let subscription_type = options.subscription_type;
-    let reading = options.consumer.reading.clone();
     let skips_change_commits = options.consumer.skip_change_commits;
     move || {
         let mut schedule = schedule.lock();
@@ -250,7 +249,8 @@ fn state_to_save(
         let mut state = SubscriptionState {
             subscription_type,
             seeks: schedule.seeks,
-            has_rows: schedule.has_rows,
+            // `in_table` keeps this only while the content is still open.
+            awaits_content: true,
             skips_change_commits,
             ended: schedule.ended,
             age_and_idle_ms: subscription_type.has_members().then_some(age_and_idle_ms),
@@ -259,7 +259,7 @@ fn state_to_save(
             ..SubscriptionState::default()
         };
         state.add_commits(schedule.commits.last, Some(schedule.settle_commits()));
-        state.in_table(&lake, &reading)
+        state.in_table(&lake, &schedule.reading())
     }
 }
 

@@ -17,7 +17,6 @@ use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::open::KnownTable;
-use crate::table::reading::Content;
 
 /// Opens the table at a position, and follows it from there.
 #[derive(Debug)]
@@ -124,9 +123,7 @@ impl TableReader {
         let schedule = self.schedule.clone();
         self.opening.spawn(async move {
             // Lock the schedule only inside the task, since the caller may hold this lock.
-            if schedule.lock().has_rows {
-                options.reading.content = Content::Rows;
-            }
+            options.reading = schedule.lock().reading();
             // Every message that a crashed consumer may have had is suspected, so the table's latest
             // version must be read after the takeover.
             if schedule.lock().needs_latest_version() {

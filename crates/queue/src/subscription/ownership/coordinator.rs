@@ -260,14 +260,13 @@ fn state_to_save(
 ) -> impl Fn() -> SubscriptionState + Send + use<> {
     let schedule = owner.schedule.clone();
     let lake = owner.lake.clone();
-    let reading = owner.options.consumer.reading.clone();
     move || {
         let locked_schedule = schedule.lock();
         let ended_streams = locked_schedule.ended;
+        let reading = locked_schedule.reading();
         let mut state = assignment.lock().clone();
         drop(locked_schedule);
 
-        state.has_rows |= schedule.lock().has_rows;
         // Keep the later count of ended streams, since a member that is still joining has counted
         // none.
         state.ended = ended_streams.max(state.ended);

@@ -54,7 +54,7 @@ async fn read(table: &str, columns: &[(&str, ArrayRef)]) -> String {
     let messages = remaining_texts(&mut late).await;
     assert_eq!(remaining_texts(&mut early).await, messages);
 
-    let _idle = queue.subscription("s").open().await.unwrap();
+    let _idle = queue.subscription("s").rows(false).open().await.unwrap();
     let backlog = queue.statistics("s").await.unwrap().backlog;
     assert_eq!(backlog, messages.len() as u64);
     messages.concat()

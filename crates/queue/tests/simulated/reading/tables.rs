@@ -61,7 +61,7 @@ async fn change_while_reading(store: &TestStore, change: &str) -> (Queue, Error)
 }
 
 async fn opening_error(queue: &Queue) -> Error {
-    queue.consumer().open().await.unwrap_err()
+    consumer_builder(queue).open().await.unwrap_err()
 }
 
 async fn a_change_that_takes_data_away_is_named(store: &TestStore) {

@@ -526,3 +526,64 @@ async fn small_files_of_large_rows_come_in_parts() {
         assert_eq!(ids, (0..600).collect::<Vec<_>>(), "{case}");
     }
 }
+
+fn with_data(other_columns: &[&str]) -> Value {
+    let mut columns = vec![("data", json!("string"))];
+    for name in other_columns {
+        columns.push((name, json!("long")));
+    }
+    fields(&columns)
+}
+
+#[s3mq_testkit::test]
+async fn a_table_with_the_users_columns_beside_data_delivers_rows() {
+    let store = &TestStore::embedded().await;
+    let row = r#"{"data":"paid","id":7}"#;
+    let mut table = Foreign::new(store, plain(&with_data(&["id"]))).await;
+    table.add(&with_data(&["id"]), [row]).await;
+    let queue = table.queue().await;
+
+    let mut consumer = queue.consumer().open().await.unwrap();
+    assert_eq!(lines(&next_batch(&mut consumer).await), [row]);
+    let mut of_bytes = queue.consumer().rows(false).open().await.unwrap();
+    assert_eq!(lines(&next_batch(&mut of_bytes).await), ["paid"]);
+
+    // A subscription keeps the reading that it began with.
+    for (name, rows, expected) in [("whole", None, row), ("bytes", Some(false), "paid")] {
+        let mut builder = queue.subscription(name);
+        if let Some(rows) = rows {
+            builder = builder.rows(rows);
+        }
+        builder.open().await.unwrap().close().await.unwrap();
+        let mut subscription = queue.subscription(name).open().await.unwrap();
+        assert_eq!(take(&mut subscription, 1).await, [expected]);
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_subscription_that_is_older_than_its_table_delivers_rows_too() {
+    let store = &TestStore::embedded().await;
+    let queue = open_new_queue(store, "later").await;
+    let early = queue.subscription("billing").open().await.unwrap();
+    early.close().await.unwrap();
+
+    let row = r#"{"data":"paid","id":7}"#;
+    let mut table = Foreign::create(store, queue.clone(), plain(&with_data(&["id"]))).await;
+    table.add(&with_data(&["id"]), [row]).await;
+
+    let mut subscription = queue.subscription("billing").open().await.unwrap();
+    assert_eq!(take(&mut subscription, 1).await, [row]);
+}
+
+#[s3mq_testkit::test]
+async fn a_table_of_pathway_delivers_bytes() {
+    let store = &TestStore::embedded().await;
+    let schema = with_data(&["time", "diff"]);
+    let mut table = Foreign::new(store, plain(&schema)).await;
+    let row = r#"{"data":"paid","time":1,"diff":1}"#;
+    table.add(&schema, [row]).await;
+
+    let mut consumer = table.queue().await.consumer().open().await.unwrap();
+
+    assert_eq!(lines(&next_batch(&mut consumer).await), ["paid"]);
+}

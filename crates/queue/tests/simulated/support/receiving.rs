@@ -15,8 +15,12 @@ use super::in_time;
 /// The commit interval that consumers expect. It is short, so that they find new versions quickly.
 pub(crate) const EXPECTED_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Prepares a consumer that reads a table with a column `data` as bytes.
 pub(crate) fn consumer_builder(queue: &Queue) -> ConsumerBuilder {
-    queue.consumer().commit_interval(EXPECTED_INTERVAL)
+    queue
+        .consumer()
+        .rows(false)
+        .commit_interval(EXPECTED_INTERVAL)
 }
 
 pub(crate) async fn open_consumer(queue: &Queue) -> QueueConsumer {

@@ -30,6 +30,7 @@ use crate::subscription::known_commit::{KnownCommit, ReadCommits};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{EndedStreams, SlotRecord, SubscriptionState};
+use crate::table::reading::{Content, Reading};
 
 /// The most dead letters in one commit, unless a single run has more.
 pub(crate) const MAX_DEAD_LETTERS: usize = 1_000;
@@ -102,9 +103,9 @@ pub(in crate::subscription) struct DeliverySchedule {
     pub commits: ReadCommits,
     /// See [`SubscriptionState::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
-    /// Whether the table has turned out to hold rows. A subscription that was opened before its
-    /// table existed learns this only from the first batch.
-    pub has_rows: bool,
+    /// Whether the messages are bytes or rows. A subscription that was opened before its table
+    /// existed learns this only from the first batch.
+    content: Content,
     pub ended: EndedStreams,
 }
 
@@ -142,7 +143,7 @@ impl DeliverySchedule {
             last_version_with_data: 0,
             commits: ReadCommits::new(None, None),
             seeks: 0,
-            has_rows: false,
+            content: options.consumer.reading.content,
             ended: EndedStreams::default(),
         }
     }
@@ -158,6 +159,14 @@ impl DeliverySchedule {
                     self.options.lease,
                 );
             }
+        }
+    }
+
+    /// How the table is read, with what its batches have shown.
+    pub(crate) fn reading(&self) -> Reading {
+        Reading {
+            content: self.content,
+            ..self.options.consumer.reading.clone()
         }
     }
 
@@ -224,7 +233,12 @@ impl DeliverySchedule {
             &self.slots,
         );
         self.window_files.insert(&batch);
-        self.has_rows |= batch.part(0..0).rows().is_some();
+        if self.content.is_open() {
+            self.content = match batch.part(0..0).rows() {
+                Some(_) => Content::Rows,
+                None => Content::Bytes,
+            };
+        }
         self.unsent
             .push_batch(batch, &mut self.slots, self.options.subscription_type)
     }
