@@ -28,15 +28,15 @@ def test_a_deletion_is_skipped_or_a_snapshot_starts_after_it(
         producer.send({"id": 3})
 
     with pytest.raises(s3mq.UnsupportedError, match=r"skip_change_commits.*ignore_removes.*snapshot"):
-        ids(queue.consumer(), 4)
-    assert ids(queue.consumer(skip_change_commits=True), 4) == [0, 1, 2, 3]
-    assert ids(queue.subscribe("billing", skip_change_commits=True), 4) == [0, 1, 2, 3]
+        ids(queue.consumer(start=0), 4)
+    assert ids(queue.consumer(start=0, skip_change_commits=True), 4) == [0, 1, 2, 3]
+    assert ids(queue.subscribe("billing", start=0, skip_change_commits=True), 4) == [0, 1, 2, 3]
     deadline = time.monotonic() + PATIENCE
     while "skipped version 2 " not in caplog.text:
         assert time.monotonic() < deadline
         time.sleep(0.01)
 
-    assert ids(queue.consumer(start="snapshot"), 3) == [0, 2, 3]
+    assert ids(queue.consumer(), 3) == [0, 2, 3]
     assert ids(queue.subscribe("new", start="snapshot"), 3) == [0, 2, 3]
     queue.seek("billing", "snapshot")
     assert ids(queue.subscribe("billing"), 3) == [0, 2, 3]

@@ -116,7 +116,7 @@ pub(crate) struct ReceiveOptions {
     skip_change_commits: bool,
 
     /// Continue past a version that removes rows, instead of stopping. The rows that it rewrites
-    /// come again
+    /// come again, and `--start earliest` also delivers rows that were deleted since
     #[arg(long)]
     ignore_removes: bool,
 

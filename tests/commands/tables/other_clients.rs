@@ -549,7 +549,8 @@ for n in (3, 4):
     run_python(store, &path, script);
 
     let arguments = ["consumer", "--lake-path", &path, "--expected-messages", "7"];
-    snapshot_of_every_store!([s3mq_on(store, "").args(arguments).run().exits(1).errors()]);
+    let replaying = s3mq_on(store, "").args(arguments).arg("--start=0").run();
+    snapshot_of_every_store!([replaying.exits(1).errors()]);
 
     let ignoring_removes = run(s3mq(store, &arguments).arg("--ignore-removes"));
     let event = last_event(&stdout(ignoring_removes, 0));

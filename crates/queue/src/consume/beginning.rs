@@ -186,7 +186,7 @@ impl StartingPoint {
         if options.resumed_order.is_some()
             && let Some(table) = &self.opened
             && let Some(history) =
-                LogHistory::unless_replayable(&self.cached_lake, oldest, table).await?
+                LogHistory::unless_replayable(&self.cached_lake, oldest, table, options).await?
             && history.is_cut
         {
             let reason = format!(
@@ -214,7 +214,8 @@ impl StartingPoint {
             return Ok(None);
         };
         if options.start == Start::Earliest {
-            let history = LogHistory::unless_replayable(&self.cached_lake, oldest, table).await?;
+            let history =
+                LogHistory::unless_replayable(&self.cached_lake, oldest, table, options).await?;
             return Ok(history.map(|history| (table.version, history)));
         }
         if !options.from_snapshot {

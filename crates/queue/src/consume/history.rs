@@ -1,7 +1,8 @@
 //! Decides whether a consumer that wants everything can replay the log, or has to begin with a
 //! snapshot of the table. The log is preferred: it has the order of the messages, and their
 //! sequence numbers show any loss. In a snapshot, sequence numbers aren't checked, but a missing
-//! file is still reported as lost.
+//! file is still reported as lost. A replay also delivers the rows that a later version has
+//! deleted, which may be a person's erased data. So a log with such a version needs a snapshot too.
 //!
 //! The decision costs one more read of the log, unless s3mq created the table and its files show
 //! no sign of another client.
@@ -11,6 +12,7 @@ use std::ops::{Range, RangeInclusive};
 
 use futures::{StreamExt, TryStreamExt, future, stream};
 
+use super::options::ConsumerOptions;
 use crate::error::CoreError;
 use crate::log::cleaned::has_expired_before;
 use crate::log::entries::Entries;
@@ -24,6 +26,8 @@ const HEADS_AT_ONCE: usize = 32;
 /// The most versions that `is_first_file_gone` reads. If a later version has lost a file, the
 /// consumer reports the loss when it gets there.
 const MAX_LOOKED_AT: usize = 32;
+/// The most entries that `has_recent_deletion` reads.
+const MAX_STEPS_BACK: usize = 8;
 /// Retention doesn't compact larger files.
 const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 
@@ -39,6 +43,8 @@ pub(super) struct LogHistory {
     /// Files that a replay would fetch and VACUUM may have deleted.
     removed: Vec<String>,
     has_deletion_vectors: bool,
+    /// Whether another client has deleted or updated rows.
+    has_removed_rows: bool,
     /// Whether another client may have merged, rewritten or restored files that were added before
     /// these entries.
     has_rewritten_older: bool,
@@ -69,6 +75,7 @@ impl LogHistory {
                 }
             }
             history.has_rewritten_older |= entry.is_restore;
+            history.has_removed_rows |= entry.removes_rows;
             history.has_deletion_vectors |= entry.has_deletion_vectors;
             history
                 .added
@@ -77,12 +84,13 @@ impl LogHistory {
         Ok(history)
     }
 
-    /// Returns `None` if a replay of the log from `oldest` can deliver all rows of the table.
+    /// Returns `None` if a replay of the log from `oldest` delivers the right rows of the table.
     /// Otherwise returns the history of those versions, and the consumer needs a snapshot.
     pub(super) async fn unless_replayable(
         lake: &Lake,
         oldest: u64,
         table: &OpenedTable,
+        options: &ConsumerOptions,
     ) -> Result<Option<Self>, CoreError> {
         let is_ours = is_created_by_s3mq(&table.metadata);
         // Retention deletes an entry only when its messages have expired. Other clients clean the
@@ -93,11 +101,13 @@ impl LogHistory {
         // Avoid reading the whole log of a queue, which is long. Our retention keeps the files of
         // all remaining entries, so a replay works unless another client has changed the table.
         if is_ours && has_all_unexpired {
-            let files = survey(lake, table).await?;
+            let deletion_search = has_recent_deletion(lake, oldest, table);
+            let (files, has_deletion) = future::join(survey(lake, table), deletion_search).await;
+            let files = files?;
             // A failed request is ignored here. The replay will run into the same failure, and can
             // report which messages weren't delivered.
             let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
-            if !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
+            if !files.has_foreign && !has_deletion && !is_vacuumed.await.unwrap_or(false) {
                 return Ok(None);
             }
         }
@@ -117,9 +127,44 @@ impl LogHistory {
             .map(|path| is_gone(lake, path))
             .buffered(HEADS_AT_ONCE)
             .try_any(future::ready);
-        let needs_snapshot = history.is_cut || history.has_deletion_vectors || is_vacuumed.await?;
+        let hides_deleted_rows = history.has_removed_rows && !options.ignore_removes;
+        let needs_snapshot = history.is_cut
+            || history.has_deletion_vectors
+            || hides_deleted_rows
+            || is_vacuumed.await?;
         Ok(needs_snapshot.then_some(history))
     }
+}
+
+/// Whether another client has removed rows since retention last removed a file.
+///
+/// A survey misses the deletion of whole files once checkpoints have dropped their `remove` actions,
+/// which takes a week by default. Each step of this search skips a run of plain appends, so it
+/// reaches the start of a queue without retention at once.
+async fn has_recent_deletion(lake: &Lake, oldest: u64, table: &OpenedTable) -> bool {
+    let mut appends_since = table.appends_since;
+    for _ in 0..MAX_STEPS_BACK {
+        // Version 0 removes nothing.
+        if appends_since <= oldest.max(1) {
+            break;
+        }
+        let version = appends_since - 1;
+        // A failed request is left to the replay, which can report what wasn't delivered.
+        let read = lake.read_backlog_entry(version).await;
+        let Ok(Some(entry)) = read.and_then(|read| read.parse()) else {
+            break;
+        };
+        if !entry.removes.is_empty() {
+            return entry.removes_rows;
+        }
+        appends_since = match entry.appends_since {
+            Some(since) => since.min(version),
+            None if entry.is_foreign => version,
+            // A preload and releases before 0.1.8 leave no hint, and single steps wouldn't get far.
+            None => break,
+        };
+    }
+    false
 }
 
 /// Whether another client's VACUUM has deleted a file that a replay needs. Two files are checked:

@@ -13,7 +13,7 @@ use crate::table::reading::Reading;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
     /// The oldest version that the log still has, or a [snapshot](crate::Consumer::snapshot) if the
-    /// log can't deliver the table's rows, as after another client's OPTIMIZE and VACUUM.
+    /// log can't deliver the table's rows, as after another client's DELETE or VACUUM.
     #[default]
     Earliest,
     /// After the version that is the latest now.

@@ -72,10 +72,11 @@ impl<'a> ActionColumn<'a> {
         if column.is_null(row) {
             return None;
         }
-        let tags = column.value(row);
-        let names = tags.column(0).as_string_opt::<i32>()?;
-        let values = tags.column(1).as_string_opt::<i32>()?;
-        let index = names.iter().position(|name| name == Some(STORED_BY_TAG))?;
+        let names = column.keys().as_string_opt::<i32>()?;
+        let values = column.values().as_string_opt::<i32>()?;
+        let offsets = column.value_offsets();
+        let mut tags = offsets[row] as usize..offsets[row + 1] as usize;
+        let index = tags.find(|&index| names.value(index) == STORED_BY_TAG)?;
         values.value(index).parse().ok()
     }
 }

@@ -186,7 +186,7 @@ fn read_files(
     let engine = engine(lake);
     let mut seen = HashSet::new();
     // The newest action of a file comes first, and decides whether the table has the file.
-    let schema = Arc::new(action_schema());
+    let schema = Arc::new(action_schema(&[]));
     for batch in snapshot.log_segment().read_actions(&engine, schema)? {
         let batch = batch?;
         // The actions are converted to JSON, so that the parser of log entries can read them.
@@ -218,7 +218,7 @@ fn read_files(
 /// A summary of the kinds of data files in a table.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
-    /// Whether another client wrote a file, or gave a file a deletion vector.
+    /// Whether another client wrote or removed a file, or gave a file a deletion vector.
     pub has_foreign: bool,
     /// Whether any file isn't a producer's batch.
     pub has_compacted: bool,
@@ -260,7 +260,7 @@ fn read_survey(lake: &Lake, snapshot: &Snapshot) -> Result<Survey, AnyError> {
     // Plain appends add nothing that the survey looks for.
     let engine = SegmentEngine::new(lake, Some(snapshot.version()));
     // The newest actions come first.
-    let schema = Arc::new(action_schema());
+    let schema = Arc::new(action_schema(&[string_map("tags")]));
     for batch in snapshot.log_segment().read_actions(&engine, schema)? {
         let batch = batch?;
         let actions = batch.actions.try_into_record_batch()?;
@@ -271,11 +271,21 @@ fn read_survey(lake: &Lake, snapshot: &Snapshot) -> Result<Survey, AnyError> {
             }
         }
         survey.note_adds(&actions, &removed);
+        survey.note_removes(&actions);
     }
     Ok(survey)
 }
 
 impl Survey {
+    /// Notes whether another client has removed a file. Our own removals have a tag.
+    fn note_removes(&mut self, actions: &RecordBatch) {
+        if let Some(removes) = ActionColumn::find(actions, "remove") {
+            self.has_foreign |= removes
+                .rows()
+                .any(|row| removes.stored_by_ms(row).is_none());
+        }
+    }
+
     /// Notes the files that `actions` add. `removed` has the paths that newer actions remove.
     fn note_adds(&mut self, actions: &RecordBatch, removed: &HashSet<String>) {
         let Some(adds) = ActionColumn::find(actions, "add") else {
@@ -298,9 +308,12 @@ impl Survey {
     }
 }
 
-/// The fields of `add` and `remove` that are read.
-fn action_schema() -> StructType {
-    let string_map = MapType::new(DataType::STRING, DataType::STRING, true);
+fn string_map(name: &str) -> StructField {
+    StructField::nullable(name, MapType::new(DataType::STRING, DataType::STRING, true))
+}
+
+/// The fields of `add` and `remove` that are read. `more_of_remove` has further fields.
+fn action_schema(more_of_remove: &[StructField]) -> StructType {
     let vector = StructType::new_unchecked([
         StructField::nullable("storageType", DataType::STRING),
         StructField::nullable("pathOrInlineDv", DataType::STRING),
@@ -313,14 +326,16 @@ fn action_schema() -> StructType {
         StructField::nullable("size", DataType::LONG),
         StructField::nullable("modificationTime", DataType::LONG),
         StructField::nullable("stats", DataType::STRING),
-        StructField::nullable("tags", string_map.clone()),
-        StructField::nullable("partitionValues", string_map),
+        string_map("tags"),
+        string_map("partitionValues"),
         StructField::nullable("deletionVector", vector.clone()),
     ]);
-    let remove = StructType::new_unchecked([
+    let mut of_remove = vec![
         StructField::nullable("path", DataType::STRING),
         StructField::nullable("deletionVector", vector),
-    ]);
+    ];
+    of_remove.extend_from_slice(more_of_remove);
+    let remove = StructType::new_unchecked(of_remove);
     StructType::new_unchecked([
         StructField::nullable("add", add),
         StructField::nullable("remove", remove),

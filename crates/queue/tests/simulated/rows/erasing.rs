@@ -15,6 +15,7 @@ async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() 
         let builder = queue
             .subscription(name)
             .subscription_type(kind)
+            .start(StartAt::Version(0))
             .key("customer");
         let backlog = async || queue.statistics(name).await.unwrap().backlog;
 
@@ -41,7 +42,7 @@ async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() 
         assert_eq!(statistics.backlog, 0, "{statistics:?}");
         assert!(statistics.acknowledged_until.version >= 3, "{statistics:?}");
 
-        queue.seek(name, StartAt::Earliest).await.unwrap();
+        queue.seek(name, StartAt::Version(0)).await.unwrap();
         assert_eq!(backlog().await, 4, "{kind}");
         queue.seek(name, StartAt::Snapshot).await.unwrap();
         assert_eq!(backlog().await, 3, "{kind}");
@@ -60,6 +61,7 @@ async fn a_consumer_has_no_lag_after_it_skipped_the_last_version() {
 
     let mut consumer = queue
         .consumer()
+        .start(StartAt::Version(0))
         .skip_change_commits(true)
         .open()
         .await
@@ -103,4 +105,32 @@ async fn acknowledged_rows_of_a_vacuumed_file_are_not_lost() {
         ),
         "{error}"
     );
+}
+
+#[s3mq_testkit::test]
+async fn a_new_consumer_does_not_get_deleted_rows() {
+    let store = &TestStore::embedded().await;
+    let mut whole_file = Foreign::new(store, plain(&orders())).await;
+    whole_file.add(&orders(), [order(1)]).await;
+    whole_file.add(&orders(), [0, 2, 3].map(order)).await;
+    let removal = json!({ "remove": { "path": "1.parquet", "dataChange": true } });
+    whole_file.commit(&[removal]).await;
+
+    for table in [rewritten(store).await, whole_file] {
+        let queue = table.queue().await;
+        let mut subscription = queue.subscription("new").open().await.unwrap();
+        let mut rows = take(&mut subscription, 3).await;
+        rows.sort();
+        let mut expected = [0, 2, 3].map(order);
+        expected.sort();
+        assert_eq!(rows, expected);
+
+        for replaying in [
+            queue.consumer().ignore_removes(true),
+            queue.consumer().start(StartAt::Version(0)),
+        ] {
+            let first_file = next_batch(&mut replaying.open().await.unwrap()).await;
+            assert!(lines(&first_file).contains(&order(1).as_str()));
+        }
+    }
 }
