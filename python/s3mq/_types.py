@@ -121,9 +121,9 @@ class SubscriptionOptions(ConsumerOptions, total=False):
 
     type: how messages are divided among the consumers. By default an existing subscription keeps its type, and a new
         one is "exclusive".
-    nack_delay: when a refused message is delivered again (default: 1 s).
-    max_backoff: double `nack_delay` with each delivery of a message, up to this. Later messages of its key then wait
-        until it is acknowledged or buried, except with "shared".
+    nack_delay: when a refused message is delivered again (default: 1 s). Later messages of its key wait until it is
+        acknowledged or buried, except with "shared".
+    max_backoff: double `nack_delay` with each delivery of a message, up to this.
     ack_timeout: deliver a message again that wasn't acknowledged in this time (default: never).
     max_redeliveries: how often a message is delivered again before it moves to `Queue.dead_letters` (default: no
         limit).

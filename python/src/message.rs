@@ -180,7 +180,7 @@ impl Message {
     /// Refuses the message. It is delivered again after `delay` or the subscription's `nack_delay`,
     /// or to the next consumer.
     ///
-    /// With a `delay`, later messages of its key wait for it, as with `max_backoff`.
+    /// Later messages of its key wait for it, except with "shared".
     #[pyo3(signature = (delay = None))]
     fn nack(&self, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
         nack(self.message.get()?.receipt(), delay)

@@ -183,3 +183,17 @@ def test_the_exit_closes_what_is_open_beside_threads_that_wait(python: Run, queu
     assert code == 0 and "a producer was dropped with uncommitted messages" in complaints and "panic" not in complaints
     with queue.subscribe("billing") as billing:
         assert receive(billing).data == b"b"
+
+
+def test_a_message_that_keeps_failing_is_named(python: Run, queue: s3mq.Queue) -> None:
+    send(queue, "bad", "good")
+    process = python("""
+        import s3mq
+        with s3mq.Queue("orders").subscribe("billing", nack_delay=0.001) as billing:
+            while (message := next(billing)).redeliveries < 5:
+                assert message.data == b"bad"
+                message.nack()
+    """)
+    code, _, complaints = end(process)
+    assert code == 0, complaints
+    assert complaints.count("the message 1/0/0 has failed 3 times") == 1 and "max_redeliveries" in complaints

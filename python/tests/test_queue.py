@@ -306,4 +306,7 @@ def test_a_subscription_that_cannot_deliver_says_why(queue: s3mq.Queue, caplog: 
         while "billing: new messages are held back, since unacknowledged ones fill the window" not in caplog.text:
             assert billing.poll(0.2) is None and time.monotonic() < deadline
         kept.nack()
-        assert {receive(billing).data for _ in range(2)} == {b"kept", b"held back"}
+        for expected in (b"kept", b"held back"):
+            message = receive(billing)
+            assert message.data == expected
+            message.ack()

@@ -15,7 +15,7 @@ use crate::process::signals;
 use crate::terminal::console::{eprint_warning, print_json, print_verbatim};
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
-use s3mq_queue::{Error, ErrorKind, Position, Queue, SubscriptionName, SubscriptionStats};
+use s3mq_queue::{Error, ErrorKind, Queue, SubscriptionName, SubscriptionStats};
 
 /// Show the backlog and the consumers of each subscription of a queue
 ///
@@ -157,11 +157,8 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
         ("type", stats.subscription_type.to_string()),
         ("backlog", grouped(stats.backlog)),
         ("unacknowledged", grouped(stats.unacknowledged)),
-        (
-            "acknowledged until",
-            position_text(stats.mark_delete_position),
-        ),
-        ("read until", position_text(stats.read_position)),
+        ("acknowledged until", stats.mark_delete_position.to_string()),
+        ("read until", stats.read_position.to_string()),
         ("versions behind", grouped(stats.versions_behind)),
         ("ack holes", grouped(stats.ack_holes as u64)),
         ("consumers", stats.consumers.to_string()),
@@ -170,12 +167,4 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
             stats.held_by.clone().unwrap_or_else(|| "nobody".to_owned()),
         ),
     ]
-}
-
-/// Formats a position in the syntax of `s3mq subscription seek --to`.
-fn position_text(position: Position) -> String {
-    format!(
-        "{}/{}/{}",
-        position.version, position.file, position.message
-    )
 }

@@ -161,6 +161,8 @@ impl Topic for Table {
         let mut subscription = settings.subscription.clone();
         if let Some(subscription) = &mut subscription {
             subscription.options.consumer = options.clone();
+            // A refused message holds its key back, as it does for users.
+            subscription.options.consumer.with_keys = subscription.nack_rate > 0.0;
         }
 
         let interval = settings.commit_interval;

@@ -1,5 +1,6 @@
 //! Where a message is in a table.
 
+use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,13 @@ pub struct Position {
 #[error("a position is three numbers, such as 17/0/3")]
 #[non_exhaustive]
 pub struct ParsePositionError;
+
+/// Writes `VERSION/FILE/MESSAGE`.
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}/{}", self.version, self.file, self.message)
+    }
+}
 
 /// Reads `VERSION/FILE/MESSAGE`, as `s3mq stats` prints it.
 impl FromStr for Position {

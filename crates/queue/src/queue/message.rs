@@ -211,7 +211,7 @@ impl Message {
     }
 
     /// Refuses the message. It is delivered again after the subscription's `nack_delay`, or to the
-    /// next consumer.
+    /// next consumer. Later messages of its key wait for it, except with `Shared`.
     ///
     /// ```no_run
     /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {
@@ -226,8 +226,7 @@ impl Message {
     }
 
     /// Refuses the message, so that it is delivered again after `delay`. The delay outlasts a
-    /// `close` but not a crash. Later messages of its key wait, as with
-    /// [`max_backoff`](super::SubscriptionBuilder::max_backoff).
+    /// `close` but not a crash. Later messages of its key wait, as with [`nack`](Self::nack).
     ///
     /// ```no_run
     /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {

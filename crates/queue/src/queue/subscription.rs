@@ -90,6 +90,9 @@ impl SubscriptionBuilder {
     }
 
     /// The delay before a refused message is redelivered; 1 s by default.
+    ///
+    /// Later messages of the same key wait until the refused one is acknowledged or a dead letter,
+    /// except with `Shared`. Messages that the program has already received can't be held back.
     pub fn nack_delay(mut self, delay: Duration) -> Self {
         self.options.nack_delay = delay;
         self
@@ -97,17 +100,14 @@ impl SubscriptionBuilder {
 
     /// Turns on exponential backoff: the [`nack_delay`](Self::nack_delay) doubles with each
     /// delivery of a message, up to `longest`. By default the delay is constant.
-    ///
-    /// Later messages of the same key then wait until the refused one is acknowledged or a dead
-    /// letter, except with `Shared`. Messages that the program has already received can't be held
-    /// back.
     pub fn max_backoff(mut self, longest: Duration) -> Self {
         self.options.max_backoff = Some(longest);
         self
     }
 
     /// Delivers a message again if it isn't acknowledged within this time. By default such a
-    /// message is delivered again only when another consumer takes over.
+    /// message is delivered again only when another consumer takes over. After a timeout, later
+    /// messages of the same key wait as they do for a refused message.
     pub fn ack_timeout(mut self, timeout: Duration) -> Self {
         self.options.ack_timeout = Some(timeout);
         self

@@ -81,8 +81,7 @@ pub struct SubscriptionOptions {
     pub lease: Duration,
     pub ack_interval: Duration,
     pub nack_delay: Duration,
-    /// If set, `nack_delay` doubles with each delivery up to this limit, and later messages wait
-    /// for a refused message with their key.
+    /// If set, `nack_delay` doubles with each delivery up to this limit.
     pub max_backoff: Option<Duration>,
     pub ack_timeout: Option<Duration>,
     pub max_redeliveries: Option<u32>,

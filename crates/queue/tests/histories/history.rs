@@ -234,10 +234,6 @@ impl Answer {
             Self::Nack | Self::NackAfter(_) | Self::NackRow | Self::SlowNack(_)
         )
     }
-
-    pub(crate) fn has_delay(self) -> bool {
-        matches!(self, Self::NackAfter(_))
-    }
 }
 
 impl Role {

@@ -90,6 +90,10 @@ fn refused_messages_hold_no_others_back() {
 #[test]
 fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
     each(async |world| {
+        // With keys, the failing messages would rightly hold the new ones back.
+        if world.subscription_type == KeyShared {
+            return;
+        }
         world.produce_batches(Frozen::No, 20, SECOND / 100).await;
         let options = SubscriptionOptions {
             subscription_type: world.subscription_type,

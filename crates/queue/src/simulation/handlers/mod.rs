@@ -116,7 +116,7 @@ fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
 }
 
 #[test]
-fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
+fn a_delay_holds_its_key_until_a_crash() {
     with_queue(0, async |queue, _| {
         send(&queue, &["ann.1", "ann.2", "ann.3"]).await;
         let mut handler = subscription(&queue, Exclusive)
@@ -126,6 +126,7 @@ fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
             .unwrap();
 
         expect(&mut handler, "ann.1").await.nack();
+        expect(&mut handler, "ann.1").await.ack();
         expect(&mut handler, "ann.2").await.nack_after(30 * SECOND);
         let since = Instant::now();
         expect(&mut handler, "ann.2").await.ack();
@@ -134,7 +135,6 @@ fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
         expect(&mut handler, "ann.3")
             .await
             .nack_after(Duration::MAX);
-        expect(&mut handler, "ann.1").await.ack();
         handler.close().await.unwrap();
 
         let mut next = subscription(&queue, Exclusive).open().await.unwrap();

@@ -17,6 +17,7 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::cursor::FailureKind;
 use crate::subscription::dead_letters::DeadLetters;
+use crate::subscription::delivery::QueueKind;
 use crate::subscription::directory;
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{LEASE_POLL, SlotOwner};
@@ -99,7 +100,7 @@ impl SubscriptionHandle {
     }
 
     /// Schedules messages for redelivery after `delay`, or else after the delay in the options.
-    /// With a `delay` or with `max_backoff`, later messages with the same keys wait for them.
+    /// Later messages with the same keys wait for them.
     pub(crate) fn fail(&self, failure: FailureKind, messages: Messages, delay: Option<Duration>) {
         self.owner.schedule.lock().fail(failure, messages, delay);
         self.owner.changed.notify_one();
@@ -277,7 +278,11 @@ impl SubscriptionHandle {
             return Ok(None);
         }
         self.wait_for_lease().await?;
-        Ok(self.owner.schedule.lock().deliver(queue, max, left))
+        Ok(self
+            .owner
+            .schedule
+            .lock()
+            .deliver(queue, QueueKind::Dispatched, max, left))
     }
 
     /// Waits until this consumer's lease is valid. An expired lease is not an error yet, since a

@@ -18,7 +18,7 @@ use super::table_reader::{TableEvent, TableReader};
 use crate::consume::follower::LogEvent;
 use crate::consume::received::Received;
 use crate::error::CoreError;
-use crate::subscription::delivery::{CloseReason, Delivery, DeliveryStep};
+use crate::subscription::delivery::{CloseReason, Delivery, DeliveryStep, QueueKind};
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{ChangeWatcher, Membership};
 
@@ -136,7 +136,7 @@ impl Subscription {
                 schedule = self.shared.owner.schedule.lock();
             }
         }
-        schedule.deliver(&mut self.queue, max, &mut 0)
+        schedule.deliver(&mut self.queue, QueueKind::Drained, max, &mut 0)
     }
 
     /// The next messages for any handler, at most `max`. Cancel safe.
@@ -158,6 +158,10 @@ impl Subscription {
                 self.look_for_new_messages()?;
             }
             let step = shared.owner.schedule.lock().next(max);
+            let stuck = shared.owner.schedule.lock().take_stuck_message();
+            if let Some(stuck) = stuck {
+                stuck.warn(shared.name());
+            }
             match step {
                 DeliveryStep::Deliver(delivery) => {
                     self.blocked.end_isolation();

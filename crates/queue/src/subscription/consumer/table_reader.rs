@@ -102,11 +102,12 @@ impl TableReader {
 
     /// Stops reading, and opens the table anew in a task.
     fn open(&mut self, start: Start, from_snapshot: bool) {
-        // Keys are also needed for dead letters, which store them, and for backoffs, which hold
+        // Keys are also needed for dead letters, which store them, and for failures, which hold
         // back later messages with the same key.
         let with_keys = self.options.consumer.with_keys
             || self.options.subscription_type == SubscriptionType::KeyShared
             || self.options.max_redeliveries.is_some()
+            || self.options.ack_timeout.is_some()
             || self.schedule.lock().has_backoffs();
         let selection = self.selection();
         let mut known = self.known.take();

@@ -1,6 +1,6 @@
-//! Keeps the order of a key while one of its messages backs off. The key is *held*: its later
+//! Keeps the order of a key after one of its messages has failed. The key is *held*: its later
 //! messages are *parked* until the refused message is acknowledged, and are then *released*.
-//! Messages with other keys go on.
+//! Messages with other keys, or without a key, go on.
 //!
 //! None of this state is saved. The next consumer reads the unacknowledged messages in table order,
 //! and holds the keys of those that still back off.
@@ -21,8 +21,8 @@ type ParkedId = (Offset, u64);
 /// The keys that are held, and the messages that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct KeyOrder {
-    /// The messages in backoff, by offset. Each has its slot and the hash of its key, if any.
-    refused: BTreeMap<Offset, (Slot, Option<u64>)>,
+    /// The messages that hold a key, by offset. Each has its slot and the hash of its key.
+    refused: BTreeMap<Offset, (Slot, u64)>,
     keys: HashMap<u64, HeldKey>,
     parked: BTreeMap<ParkedId, Messages>,
     /// Messages that were parked and may now be deliverable. No later message overtakes them.
@@ -52,6 +52,17 @@ pub(super) enum DeliveryTurn {
     AfterRefused,
 }
 
+/// Where messages wait while their turn is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::subscription) enum QueueKind {
+    /// The queue is refilled only when it is empty, so its messages must let released ones go
+    /// first.
+    Drained,
+    /// A dispatcher appends to the queue at any time, and has put it in order. A message that let
+    /// released ones go first would end up behind later messages of its own key.
+    Dispatched,
+}
+
 /// The offset of each message, and the hash of its key if it has one.
 fn keyed(messages: &Messages) -> impl Iterator<Item = (Offset, Option<u64>)> {
     let hashes = messages
@@ -74,11 +85,17 @@ impl KeyOrder {
     /// Holds back later messages with this run's keys, until the run is acknowledged.
     pub(super) fn hold(&mut self, run: &Messages) {
         for (offset, key) in keyed(run) {
-            self.refused.insert(offset, (run.slot(), key));
             if let Some(key) = key {
+                self.refused.insert(offset, (run.slot(), key));
                 self.keys.entry(key).or_default().refused.insert(offset);
             }
         }
+    }
+
+    /// The first of these messages that holds its key.
+    pub(super) fn first_holding(&self, messages: &Messages) -> Option<Position> {
+        let mut positions = messages.positions();
+        positions.find(|position| self.refused.contains_key(&position.offset()))
     }
 
     pub(super) fn acknowledged(&mut self, messages: &Messages) {
@@ -105,7 +122,7 @@ impl KeyOrder {
     }
 
     fn release(&mut self, offset: Offset) {
-        let Some((_, Some(key))) = self.refused.remove(&offset) else {
+        let Some((_, key)) = self.refused.remove(&offset) else {
             return;
         };
         if let Some(held) = self.keys.get_mut(&key) {
@@ -138,11 +155,16 @@ impl KeyOrder {
 
     /// Returns the turn of the first of these messages, and how many messages in a row have that
     /// same turn. For [`DeliveryTurn::Now`], the count is at most `max`.
-    pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (DeliveryTurn, usize) {
-        let first_released = self
-            .released
-            .first_key_value()
-            .map_or(Offset::MAX, |((first, _), _)| *first);
+    pub(super) fn turn_of(
+        &self,
+        messages: &Messages,
+        max: usize,
+        queue: QueueKind,
+    ) -> (DeliveryTurn, usize) {
+        let first_released = match (queue, self.released.first_key_value()) {
+            (QueueKind::Drained, Some(((first, _), _))) => *first,
+            _ => Offset::MAX,
+        };
         let mut reopened = HashSet::new();
         let mut turns = keyed(messages).map(|(offset, key)| {
             if offset > first_released {
@@ -243,7 +265,10 @@ mod tests {
             order.acknowledged(&all.slice(number - 1..number));
             let next = order.take_released(1).unwrap();
             assert_eq!(next.range.start, number);
-            assert_eq!(order.turn_of(&next, 1).0, DeliveryTurn::Now);
+            assert_eq!(
+                order.turn_of(&next, 1, QueueKind::Drained).0,
+                DeliveryTurn::Now
+            );
 
             order.hold(&next);
             while let Some(later) = order.take_released(1) {

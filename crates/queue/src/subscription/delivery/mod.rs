@@ -25,6 +25,7 @@ mod key_order;
 mod redelivery;
 mod schedule;
 mod slots;
+mod stuck;
 mod suspicion;
 #[cfg(test)]
 mod tests;
@@ -32,5 +33,6 @@ mod unsent;
 mod window_files;
 
 pub use attempts::CloseReason;
+pub(super) use key_order::QueueKind;
 pub(super) use schedule::{DeliverySchedule, DeliveryStep, MAX_DEAD_LETTERS};
 pub use unsent::Delivery;

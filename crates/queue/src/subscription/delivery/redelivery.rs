@@ -129,6 +129,8 @@ pub(super) struct RedeliveryQueue {
     /// their ack timeout don't count.
     refused: u64,
     by_time: BTreeSet<(Instant, Offset, Slot)>,
+    /// When [`Self::newly_timed_out`] was last called.
+    checked_at: Option<Instant>,
 }
 
 impl RedeliveryQueue {
@@ -187,6 +189,25 @@ impl RedeliveryQueue {
             .runs(RedeliveryCause::AckTimeout)
             .filter(move |(at, _)| *at <= now);
         timed_out.map(|(_, run)| run)
+    }
+
+    /// The runs that have passed their ack timeout since the last call.
+    pub(super) fn newly_timed_out(&mut self) -> Vec<Messages> {
+        let now = Instant::now();
+        let checked_at = self.checked_at.replace(now);
+        let mut timed_out = Vec::new();
+        let due_runs = self.by_time.range(..=(now, Offset::MAX, Slot::MAX));
+        for (at, first, slot) in due_runs.rev() {
+            if Some(*at) <= checked_at {
+                break;
+            }
+            if let Some((due, run)) = self.runs.get(&(*slot, *first))
+                && due.cause == RedeliveryCause::AckTimeout
+            {
+                timed_out.push(run.clone());
+            }
+        }
+        timed_out
     }
 
     /// Whether any message of this delivery is still within its ack timeout. The timeout of a later

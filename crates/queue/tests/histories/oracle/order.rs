@@ -1,11 +1,11 @@
-//! The order of messages, in the log, in snapshots and behind backoffs.
+//! The order of messages, in the log, in snapshots and behind failures.
 
 use std::collections::BTreeMap;
 
 use s3mq_queue::{Position, SubscriptionType};
 
 use super::{Checked, Oracle};
-use crate::history::MILLISECOND;
+use crate::history::{Answer, MILLISECOND};
 use crate::record::{Id, Moment, NEVER};
 
 pub(super) fn readers(oracle: &Oracle<'_>) -> Checked {
@@ -22,11 +22,11 @@ pub(super) fn first_deliveries(oracle: &Oracle<'_>) -> Checked {
     if subscription_type == SubscriptionType::Shared {
         return Ok(());
     }
-    // A backoff lets other keys pass.
-    let may_back_off = record.deliveries.iter().any(|delivery| {
-        oracle.life_of(delivery).worker.max_backoff.is_some() || delivery.answer.has_delay()
+    // A failure or a burial lets other keys pass.
+    let has_failure = record.deliveries.iter().any(|delivery| {
+        oracle.failure_of(delivery).is_some() || delivery.answer == Answer::BuryRow
     });
-    let is_by_key = may_back_off || subscription_type == SubscriptionType::KeyShared;
+    let is_by_key = has_failure || subscription_type == SubscriptionType::KeyShared;
 
     let mut sequences = BTreeMap::<_, Vec<_>>::new();
     for (index, delivery) in record.deliveries.iter().enumerate() {
@@ -94,15 +94,18 @@ impl Seen {
     }
 }
 
-/// While a message backs off, no later message with its key is delivered.
-pub(super) fn backoffs(oracle: &Oracle<'_>) -> Checked {
+/// After a message has failed, no later message with its key is delivered before it.
+pub(super) fn failures(oracle: &Oracle<'_>) -> Checked {
     let record = oracle.record;
     if oracle.history.subscription_type == SubscriptionType::Shared {
         return Ok(());
     }
     for refused in &record.deliveries {
         let message = &record.messages[&refused.id];
-        let holds_key = message.key.is_some() && oracle.backoff_of(refused).is_some();
+        let Some(failed_at) = oracle.failure_of(refused) else {
+            continue;
+        };
+        let holds_key = message.key.is_some() && !oracle.is_last_attempt(refused);
         if !holds_key || !oracle.is_tracked(message) || message.may_be_lost() {
             continue;
         }
@@ -117,7 +120,7 @@ pub(super) fn backoffs(oracle: &Oracle<'_>) -> Checked {
         };
         for other in &record.deliveries {
             let is_taken_along = own.iter().any(|one| one.at == other.at);
-            let passes = (refused.answered_at..held_until).contains(&other.at)
+            let passes = (failed_at..held_until).contains(&other.at)
                 && !is_taken_along
                 && other.position > refused.position
                 && record.messages[&other.id].key == message.key;

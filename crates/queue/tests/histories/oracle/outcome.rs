@@ -73,6 +73,16 @@ impl Oracle<'_> {
         self.is_answered_in_time(delivery) && !delivery.answer.settles()
     }
 
+    /// The moment from which the worker knows that a delivery was refused or has timed out.
+    pub(super) fn failure_of(&self, delivery: &Delivery) -> Option<Moment> {
+        if self.is_refused(delivery) {
+            return Some(delivery.answered_at);
+        }
+        let timeout = self.life_of(delivery).worker.ack_timeout?;
+        let timed_out_at = delivery.at + timeout;
+        (!self.is_answered_in_time(delivery)).then_some(timed_out_at)
+    }
+
     /// Whether a failure of this delivery makes its message a dead letter.
     pub(super) fn is_last_attempt(&self, delivery: &Delivery) -> bool {
         let limit = self.life_of(delivery).worker.max_redeliveries;

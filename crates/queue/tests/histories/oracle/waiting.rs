@@ -163,7 +163,7 @@ impl Oracle<'_> {
         limits.all(|limit| delivery.redeliveries + 1 < limit) && !self.may_be_undone(delivery)
     }
 
-    /// Whether a message is with a handler, backs off, or is behind a backoff of its key.
+    /// Whether a message is with a handler, backs off, or is behind a failed message of its key.
     fn has_reason_to_wait(&self, message: &Message, since: Moment) -> bool {
         if self.is_busy(message, since) {
             return true;
@@ -177,7 +177,7 @@ impl Oracle<'_> {
 
     fn holds_key(&self, message: &Message, since: Moment) -> bool {
         let mut deliveries = self.record.deliveries_of(message).into_iter();
-        deliveries.any(|one| self.backoff_of(one).is_some()) && self.is_busy(message, since)
+        deliveries.any(|one| self.failure_of(one).is_some()) && self.is_busy(message, since)
     }
 
     /// Whether a handler has the message after this moment, or its backoff lasts beyond it.

@@ -211,15 +211,19 @@ async fn refused_messages_of_keys_leave_no_gap_behind(store: &TestStore) {
         .nack_delay(DEADLINE);
 
     let mut refuses = open(&builder).await;
-    let mut left = 0;
+    let mut bad = Vec::new();
     for number in 0..800 {
         let message = in_time(refuses.receive()).await.unwrap();
         if number % 7 == 3 {
-            left += 1;
-            message.nack();
+            bad.push(message);
         } else {
             message.ack();
         }
+    }
+    // An earlier refusal would have held back the rest of its key.
+    let mut left = bad.len();
+    for message in bad {
+        message.nack();
     }
     refuses.close().await.unwrap();
 

@@ -6,6 +6,7 @@
 mod acknowledgements;
 mod backlog;
 mod dead_letters;
+mod key_order;
 mod members;
 mod ownership;
 mod refusals;

@@ -13,23 +13,24 @@ use uuid::Uuid;
 use super::ages::CommitTimes;
 use super::attempts::{CloseReason, RetryIsolation};
 use super::inherited::InheritedBackoffs;
-use super::key_order::{DeliveryTurn, KeyOrder};
+use super::key_order::{DeliveryTurn, KeyOrder, QueueKind};
 use super::redelivery::{
     CopyBudget, DueTimes, RedeliveryCause, RedeliveryPriority, RedeliveryQueue, ScheduledRedelivery,
 };
 use super::slots::OwnedSlots;
+use super::stuck::{StuckMessage, StuckMessages};
 use super::suspicion::CrashSuspicion;
 use super::unsent::{Delivery, UnsentItems};
 use super::window_files::WindowFiles;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
-use crate::subscription::SubscriptionOptions;
 use crate::subscription::cursor::FailureKind;
 use crate::subscription::known_commit::{KnownCommit, ReadCommits};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{EndedStreams, SlotRecord, SubscriptionState};
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::{Content, Reading};
 
 /// The most dead letters in one commit, unless a single run has more.
@@ -94,6 +95,7 @@ pub(in crate::subscription) struct DeliverySchedule {
     /// Whether a key may have been put on hold after its messages were dispatched. A handler's
     /// queue may then have messages that must wait, so `deliver` checks their keys again.
     has_held_keys: bool,
+    stuck: StuckMessages,
     copies: CopyBudget,
     window_files: WindowFiles,
     commit_times: CommitTimes,
@@ -136,6 +138,7 @@ impl DeliverySchedule {
             turns: RedeliveryPriority::default(),
             key_order: KeyOrder::default(),
             has_held_keys: false,
+            stuck: StuckMessages::default(),
             copies: CopyBudget::new(options.consumer.max_inflight_bytes),
             window_files: WindowFiles::default(),
             commit_times: CommitTimes::default(),
@@ -329,6 +332,7 @@ impl DeliverySchedule {
 impl DeliverySchedule {
     /// The next step towards a delivery of at most `max` messages.
     pub(crate) fn next(&mut self, max: usize) -> DeliveryStep {
+        self.hold_keys_of_timed_out();
         let step = self.choose_step(max);
         if self.inherited_backoffs.has_unreported() && self.slots.are_caught_up() {
             self.inherited_backoffs.warn();
@@ -418,7 +422,7 @@ impl DeliverySchedule {
     /// Returns the next step for the messages at the front of `chosen`; `None` if it is empty.
     fn step_for_chosen(&mut self) -> Option<DeliveryStep> {
         let mut chosen = mem::take(&mut self.chosen);
-        self.park_held(&mut chosen, usize::MAX);
+        self.park_held(&mut chosen, usize::MAX, QueueKind::Drained);
         self.chosen = chosen;
 
         if let Some(limit) = self.options.max_redeliveries {
@@ -505,6 +509,15 @@ impl DeliverySchedule {
     pub(super) fn take_due(&mut self, max: usize) -> Option<Messages> {
         let due = self.redelivery.take(max, |slot| self.slots.has(slot))?;
         self.slots.clear_pending(&due);
+        if self.options.ack_timeout.is_some() {
+            // The timeout may have passed since the last check.
+            self.hold_keys_of_failed(&due);
+        }
+        if self.options.max_redeliveries.is_none()
+            && let Some(position) = self.key_order.first_holding(&due)
+        {
+            self.stuck.note(position, due.redeliveries + 1);
+        }
         if self.options.max_redeliveries.is_some() && due.failure == FailureKind::Dropped {
             self.slots.note_failed(&due);
         }
@@ -534,18 +547,20 @@ impl DeliverySchedule {
 
     /// Parks the messages at the front of `queue` that must wait for their key. If any key is held,
     /// the front entry afterwards has at most `max` messages, all of which may be delivered now.
-    fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
+    /// Returns how many messages were parked.
+    fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize, kind: QueueKind) -> usize {
+        let mut parked_count = 0;
         while !self.key_order.is_idle()
             && let Some(next) = queue.pop_front()
         {
-            let (turn, count) = self.key_order.turn_of(&next, max);
+            let (turn, count) = self.key_order.turn_of(&next, max, kind);
             let (mut first, rest) = next.split_at(count);
             if !rest.is_empty() {
                 queue.push_front(rest);
             }
             if turn == DeliveryTurn::Now {
                 queue.push_front(first);
-                return;
+                break;
             }
 
             if mem::take(&mut first.is_counted) {
@@ -556,25 +571,46 @@ impl DeliverySchedule {
             } else {
                 first
             };
+            parked_count += parked.len();
             self.key_order.park(parked, turn);
+        }
+        parked_count
+    }
+
+    /// Parks every message of a dispatched queue that must wait for its key, and returns their
+    /// number. One that stayed would overtake the parked ones once the key is released.
+    fn park_all_held(&mut self, queue: &mut VecDeque<Messages>) -> usize {
+        let mut parked_count = 0;
+        let mut unchecked = mem::take(queue);
+        loop {
+            parked_count += self.park_held(&mut unchecked, usize::MAX, QueueKind::Dispatched);
+            match unchecked.pop_front() {
+                Some(free) => queue.push_back(free),
+                None => return parked_count,
+            }
         }
     }
 
     /// Takes up to `max` messages from a handler's queue. Skips messages that were acknowledged
     /// meanwhile, belong to another consumer or wait for their key. Adds to `left` the number of
-    /// messages that were delivered or discarded.
+    /// messages that have left the queue.
     pub(crate) fn deliver(
         &mut self,
         queue: &mut VecDeque<Messages>,
+        kind: QueueKind,
         max: usize,
         left: &mut usize,
     ) -> Option<Messages> {
+        self.hold_keys_of_timed_out();
         let mut messages = loop {
             // Keys that an earlier owner left on hold need no check here, since they were checked
-            // before the dispatch. With several handlers, those are the only held keys, and parking
-            // their messages again would reorder the handlers' queues.
+            // before the dispatch.
             if self.has_held_keys {
-                self.park_held(queue, max);
+                let parked = self.park_held(queue, max, kind);
+                *left += parked;
+                if parked > 0 && kind == QueueKind::Dispatched {
+                    *left += self.park_all_held(queue);
+                }
             }
             let next = take_front(queue, max.max(1))?;
             if self.slots.hand_out(&next) {
@@ -687,9 +723,15 @@ impl DeliverySchedule {
         self.redelivery.first()
     }
 
-    /// Whether any message is in backoff, or is held back to keep the order of its key.
+    /// A message to warn of, which keeps failing while it holds its key.
+    pub(crate) fn take_stuck_message(&mut self) -> Option<StuckMessage> {
+        self.stuck.take()
+    }
+
+    /// Whether any message backs off or waits for its key. A `shared` subscription holds none back.
     pub(crate) fn has_held_messages(&self) -> bool {
-        !self.key_order.is_idle()
+        let is_shared = self.options.subscription_type == SubscriptionType::Shared;
+        !self.key_order.is_idle() || (!is_shared && self.has_backoffs())
     }
 
     /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery or

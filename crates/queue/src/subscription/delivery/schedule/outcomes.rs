@@ -34,7 +34,7 @@ impl DeliverySchedule {
     }
 
     /// Schedules messages for redelivery after `delay`, or else after the delay in the options.
-    /// With a `delay` or with `max_backoff`, later messages with the same keys wait for them.
+    /// Later messages with the same keys wait for them.
     pub(crate) fn fail(
         &mut self,
         failure: FailureKind,
@@ -70,17 +70,15 @@ impl DeliverySchedule {
         }
         self.slots.clear_pending(&messages);
 
+        self.hold_keys_of_failed(&messages);
         if let Some(wait) = backoff {
-            self.back_off(&messages, wait);
+            self.save_backoff(&messages, wait);
         }
         self.postpone(cause, messages, backoff.unwrap_or(self.options.nack_delay));
     }
 
-    /// Holds back later messages with the same keys. Also records the end of the backoff in the
-    /// cursor, for the slot's next owner.
-    fn back_off(&mut self, messages: &Messages, wait: Duration) {
-        self.has_held_keys = true;
-        self.hold_keys(messages);
+    /// Records the end of a backoff in the cursor, for the slot's next owner.
+    fn save_backoff(&mut self, messages: &Messages, wait: Duration) {
         if wait.is_zero() {
             return;
         }
@@ -108,6 +106,23 @@ impl DeliverySchedule {
         }
     }
 
+    /// Like [`Self::hold_keys`], for messages that were delivered. Later messages with their keys
+    /// may already be in a handler's queue.
+    pub(super) fn hold_keys_of_failed(&mut self, messages: &Messages) {
+        self.has_held_keys = true;
+        self.hold_keys(messages);
+    }
+
+    /// Holds the keys of the messages whose ack timeout has passed since the last call.
+    #[inline]
+    pub(super) fn hold_keys_of_timed_out(&mut self) {
+        if self.options.ack_timeout.is_some() {
+            for run in self.redelivery.newly_timed_out() {
+                self.hold_keys_of_failed(&run);
+            }
+        }
+    }
+
     /// Holds back later messages with the same keys until these messages are acknowledged, unless
     /// the subscription is `shared`.
     pub(super) fn hold_keys(&mut self, messages: &Messages) {
@@ -127,10 +142,7 @@ impl DeliverySchedule {
         // Hold the key until the dead letter is committed. Otherwise a later message with that key
         // could be acknowledged and saved first, and after a crash the buried message would come
         // again, out of order.
-        if self.options.max_backoff.is_some() {
-            self.has_held_keys = true;
-            self.hold_keys(&messages);
-        }
+        self.hold_keys_of_failed(&messages);
         self.claim_for_dead_letters(&messages.redelivered())
     }
 
