@@ -24,6 +24,12 @@ class ArrowStream(Protocol):
     def __arrow_c_stream__(self) -> object: ...
 
 
+class JsonText(str):
+    """The text of a received column of JSON. A producer stores it as it is, and not as a string in quotes."""
+
+    __slots__ = ()
+
+
 class QueueOptions(TypedDict, total=False):
     """The keyword arguments of `Queue`. Times are seconds, timedeltas or text like "500ms".
 

@@ -23,6 +23,11 @@ fn decimal(py: Python<'_>) -> PyResult<&Bound<'_, PyType>> {
     CLASS.import(py, "decimal", "Decimal")
 }
 
+fn json_text(py: Python<'_>) -> PyResult<&Bound<'_, PyType>> {
+    static CLASS: PyOnceLock<Py<PyType>> = PyOnceLock::new();
+    CLASS.import(py, "s3mq._types", "JsonText")
+}
+
 static UUID: PyOnceLock<Py<PyType>> = PyOnceLock::new();
 static ENUM: PyOnceLock<Py<PyType>> = PyOnceLock::new();
 
@@ -52,7 +57,10 @@ fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
         return Err(InvalidError::new_err(problem));
     };
     Ok(if let Ok(text) = object.cast::<PyString>() {
+        let is_json = !text.is_exact_instance_of::<PyString>()
+            && text.is_instance(json_text(object.py())?)?;
         match text.to_str() {
+            Ok(text) if is_json => Value::Json(text.to_owned().into()),
             Ok(text) => Value::Text(text.to_owned().into()),
             Err(_) => Value::Unsupported("a str with half of a surrogate pair".into()),
         }
@@ -190,6 +198,7 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
         Value::Double(double) => double.into_bound_py_any(py),
         Value::Number(digits) => decimal(py)?.call1((digits,)),
         Value::Text(text) => text.into_bound_py_any(py),
+        Value::Json(text) => json_text(py)?.call1((text,)),
         Value::Bytes(bytes) => Ok(PyBytes::new(py, bytes).into_any()),
         Value::Date { days } if DAYS.contains(&(*days).into()) => py
             .get_type::<PyDate>()

@@ -516,3 +516,22 @@ def test_a_small_frame_that_stands_for_gigabytes_is_converted_in_parts(python: R
     """
     refusal = "row 1000000: `n`: 128 doesn't fit the type byte (nothing was sent)"
     assert end(python(code))[:2] == (0, f"{refusal}\n170000\n")
+
+
+def test_a_received_row_with_json_can_be_sent_again(store: Store, queue: s3mq.Queue) -> None:
+    schema = pa.schema([pa.field("details", pa.string(), metadata={"s3mq.json": "true"})])
+    values = [{"a": [1, "1"]}, "text", 1, None]
+    with queue.producer(schema=schema) as producer:
+        for value in values:
+            producer.send({"details": value})
+
+    copy = store.queue("copy")
+    with queue.consumer() as consumer, copy.producer(schema=schema) as producer:
+        for _ in values:
+            message = receive(consumer)
+            producer.send(message.row)
+            producer.send(message.data)
+
+    with copy.consumer() as consumer:
+        for value in values:
+            assert [json.loads(receive(consumer).data) for _ in range(2)] == 2 * [{"details": value}]

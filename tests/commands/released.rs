@@ -368,7 +368,7 @@ fn released_column_settings_apply_and_a_crashed_subscription_is_taken_over() {
     // Each value but the first fits only because of its column's setting.
     let sent = r#"{"n":3,"at":1767225600,"fine":"2026-01-01T00:00:00.123456789Z","any":[1,true]}"#;
     let stored =
-        r#""at":"2026-01-01T00:00:00Z","fine":"2026-01-01T00:00:00.123456Z","any":"[1,true]""#;
+        r#""at":"2026-01-01T00:00:00Z","fine":"2026-01-01T00:00:00.123456Z","any":[1,true]"#;
     store
         .s3mq("send --lake-path rows-settings")
         .stdin_of(sent)

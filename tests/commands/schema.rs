@@ -36,8 +36,8 @@ fn a_proposal_is_edited_as_advised_and_takes_its_sample() {
         .run()
         .exits(0);
 
-    let rows = r#"{"at":"2026-01-01T00:00:00Z","order":{"cents":5},"extra":"[1,\"ä\"]"}
-{"at":"2026-01-01T00:00:00.250Z","order":null,"extra":"true"}
+    let rows = r#"{"at":"2026-01-01T00:00:00Z","order":{"cents":5},"extra":[1,"ä"]}
+{"at":"2026-01-01T00:00:00.250Z","order":null,"extra":true}
 "#;
     assert_eq!(
         store.s3mq("receive --lake-path t").run().exits(0).stdout,

@@ -7,9 +7,11 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::*;
 use arrow_array::{Array, ArrayRef, RecordBatch, downcast_dictionary_array, downcast_run_array};
 use arrow_buffer::ArrowNativeType;
-use arrow_schema::{DataType, Fields, TimeUnit};
+use arrow_schema::{DataType, Field, Fields, TimeUnit};
 
+use crate::json;
 use crate::number::decimal_text;
+use crate::schema::is_json_field;
 
 /// A row, or a value within one. It fits any column that holds it exactly: `Integer(2)` fits a
 /// `double` and a `decimal(3,2)`, and `Double(2.0)` a `long`.
@@ -58,6 +60,9 @@ pub enum Value<'a> {
     Unsupported(Cow<'a, str>),
     /// A UUID. A `string` column gets its text with hyphens, and a `binary` column its 16 bytes.
     Uuid(u128),
+    /// The text of a JSON value, as a column with `s3mq.json` has it. Unlike a [`Value::Text`], it
+    /// gains no quotes in such a column, or in a row's JSON.
+    Json(Cow<'a, str>),
 }
 
 impl<'a> Value<'a> {
@@ -67,9 +72,20 @@ impl<'a> Value<'a> {
     }
 
     fn from_columns(fields: &'a Fields, columns: &'a [ArrayRef], index: usize) -> Self {
-        let names = fields.iter().map(|field| field.name().into());
-        let values = columns.iter().map(|column| Self::from_array(column, index));
-        Self::Struct(names.zip(values).collect())
+        let mut values = Vec::with_capacity(fields.len());
+        for (field, column) in fields.iter().zip(columns) {
+            values.push((field.name().into(), Self::from_field(field, column, index)));
+        }
+        Self::Struct(values)
+    }
+
+    /// Like [`Self::from_array`], for the array of this field. Other writers may have stored
+    /// invalid text in a column of JSON, which stays a string.
+    fn from_field(field: &Field, array: &'a dyn Array, index: usize) -> Self {
+        match Self::from_array(array, index) {
+            Self::Text(text) if is_json_field(field) && json::is_valid(&text) => Self::Json(text),
+            value => value,
+        }
     }
 
     /// A value of an array of any type. Panics unless the array has that index.
@@ -144,10 +160,11 @@ impl<'a> Value<'a> {
             }
             DataType::Map(..) => {
                 let map = array.as_map();
+                let (_, value_field) = map.entries_fields();
                 let entry = |index| {
                     (
                         Self::from_array(map.keys(), index),
-                        Self::from_array(map.values(), index),
+                        Self::from_field(value_field, map.values(), index),
                     )
                 };
                 Self::Map(span(map.offsets(), index).map(entry).collect())
@@ -160,6 +177,11 @@ impl<'a> Value<'a> {
                 array => Self::from_array(array.values(), array.get_physical_index(index)),
                 _ => unsupported(),
             },
+            DataType::List(field) => {
+                let lists = array.as_list::<i32>();
+                let item = |index| Self::from_field(field, lists.values(), index);
+                Self::List(span(lists.offsets(), index).map(item).collect())
+            }
             _ => {
                 let Some(lists) = Lists::new(array) else {
                     return unsupported();
@@ -193,7 +215,8 @@ impl<'a> Value<'a> {
     /// they could be JSON text, or data to be written as base64.
     pub(crate) fn lacks_json(&self) -> bool {
         match self {
-            Self::Number(text) => crate::json::number(text).is_none(),
+            Self::Number(text) => json::number(text).is_none(),
+            Self::Json(text) => !json::is_valid(text),
             // Nothing has checked the strings of an array from Arrow's C interface.
             Self::Text(text) => str::from_utf8(text.as_bytes()).is_err(),
             _ => matches!(self, Self::Bytes(_) | Self::Unsupported(_)),

@@ -141,7 +141,9 @@ impl Column {
             }
             (_, Value::Null) => return Err(not_nullable()),
             (Kind::String, _) if self.is_json() => false,
-            (Kind::String, Value::Text(text)) => return self.push_bytes(text.as_bytes(), room),
+            (Kind::String, Value::Text(text) | Value::Json(text)) => {
+                return self.push_bytes(text.as_bytes(), room);
+            }
             (Kind::String, Value::Bytes(bytes)) if str::from_utf8(bytes).is_ok() => {
                 return self.push_bytes(bytes, room);
             }

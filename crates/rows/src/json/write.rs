@@ -17,6 +17,7 @@ use crate::value::{Value, uuid_text};
 /// | integers, `decimal` | a number with all its digits: `12.50` |
 /// | `float`, `double` | the shortest number that reads back the same, or `"NaN"`, `"Infinity"`, `"-Infinity"` |
 /// | `binary` | base64 |
+/// | `string` with `s3mq.json` | the JSON itself; a string if the text is invalid |
 /// | `date` | `"2026-01-31"`; years outside 0 to 9999 have a sign |
 /// | `timestamp`, `timestamp_ntz` | `"2026-01-31T12:00:00.250Z"`; the same without `Z` |
 /// | `map` | an object, with the keys in quotes; `[[key, value], ...]` if the keys are structs, lists or maps |
@@ -58,6 +59,7 @@ impl Value<'_> {
             Self::Double(_) => write_string("-Infinity", out),
             Self::Number(number) => out.extend(number.as_bytes()),
             Self::Text(text) | Self::Unsupported(text) => write_string(text, out),
+            Self::Json(text) => write_on_one_line(text, out),
             Self::Bytes(bytes) => quoted(out, |out| out.extend(STANDARD.encode(bytes).as_bytes())),
             Self::Uuid(uuid) => write_string(&uuid_text(*uuid), out),
             Self::Date { days } => quoted(out, |out| time::write_date((*days).into(), out)),
@@ -98,6 +100,13 @@ impl Value<'_> {
 
 fn write_string(text: &str, out: &mut Vec<u8>) {
     let _ = serde_json::to_writer(out, text);
+}
+
+/// Writes valid JSON, in which a line break can only be white space.
+fn write_on_one_line(json: &str, out: &mut Vec<u8>) {
+    for line in json.split(['\n', '\r']) {
+        out.extend(line.as_bytes());
+    }
 }
 
 fn quoted(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {

@@ -38,6 +38,18 @@ pub(super) fn data_type(kind: Kind, children: &[Arc<Field>]) -> DataType {
     }
 }
 
+/// Marks the field of a received column as JSON. The mark travels with each batch of the column.
+pub(super) fn as_json_field(field: &arrow_schema::Field) -> FieldRef {
+    let metadata = [(settings::JSON.to_owned(), "true".to_owned())];
+    Arc::new(field.clone().with_metadata(metadata.into()))
+}
+
+#[inline]
+pub(crate) fn is_json_field(field: &arrow_schema::Field) -> bool {
+    let setting = field.metadata().get(settings::JSON);
+    setting.is_some_and(|value| value == "true")
+}
+
 /// The size of a value of this type in bytes; 0 if the values vary in size.
 pub(crate) fn width(data_type: &DataType) -> usize {
     match data_type {

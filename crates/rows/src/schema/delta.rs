@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 
+use super::arrow;
 use super::settings::Settings;
 use super::{ColumnMapping, Declared, Field, Kind, MAX_DEPTH, join};
 use crate::error::{SchemaError, excerpt};
@@ -140,11 +141,13 @@ impl Place {
         };
         let is_nullable = is_nullable || !self.purpose.writes();
         let (kind, children) = place.data_type(declared, settings)?;
-        let settings = settings.of(kind).or_else(|problem| place.refuse(problem))?;
-        Ok(Field {
-            settings,
-            ..Field::new(name, kind, is_nullable, children)
-        })
+        let mut field = Field::new(name, kind, is_nullable, children);
+        if self.purpose.writes() {
+            field.settings = settings.of(kind).or_else(|problem| place.refuse(problem))?;
+        } else if settings.is_json && kind == Kind::String {
+            field.arrow = arrow::as_json_field(&field.arrow);
+        }
+        Ok(field)
     }
 
     fn data_type(
@@ -207,13 +210,12 @@ impl Place {
                     .child(name)
                     .refuse("is there twice; Delta ignores the letter case of names");
             }
-            let metadata = if self.purpose.writes() {
-                &declared.metadata
+            let settings = if self.purpose.writes() {
+                Settings::read(&declared.metadata)
+                    .or_else(|problem| self.child(name).refuse(problem))?
             } else {
-                &Json::Null
+                Settings::read_for_consumers(&declared.metadata)
             };
-            let settings =
-                Settings::read(metadata).or_else(|problem| self.child(name).refuse(problem))?;
             let field = self.field(declared, settings)?;
             let field = self.child(name).with_metadata(field, declared)?;
             fields.push(Arc::new(field));

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use arrow_schema::{FieldRef, SchemaRef};
 use serde_json::{Map, Value as Json};
 
-pub(crate) use self::arrow::{is_pandas_index, width};
+pub(crate) use self::arrow::{is_json_field, is_pandas_index, width};
 pub use self::declared::Declared;
 use self::delta::Purpose;
 pub(crate) use self::names::NameIndex;

@@ -1,6 +1,7 @@
-//! A column's settings, which are the `s3mq.` keys of its metadata. They affect only producers.
+//! A column's settings, which are the `s3mq.` keys of its metadata. They affect producers, and
+//! consumers only need to know the columns of JSON.
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::{Field, Kind, Schema};
 use crate::error::{SchemaError, excerpt};
@@ -100,6 +101,12 @@ impl Settings {
             }
         }
         Ok(settings)
+    }
+
+    /// Reads the one setting that consumers need. They ignore all others, even invalid ones.
+    pub(super) fn read_for_consumers(metadata: &Json) -> Self {
+        let only_json = json!({ JSON: metadata.get(JSON) });
+        Self::read(&only_json).unwrap_or_default()
     }
 
     /// Returns the settings that apply to a field of type `kind`. A list or a map gets the

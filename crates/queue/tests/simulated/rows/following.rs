@@ -587,3 +587,19 @@ async fn a_table_of_pathway_delivers_bytes() {
 
     assert_eq!(lines(&next_batch(&mut consumer).await), ["paid"]);
 }
+
+#[s3mq_testkit::test]
+async fn invalid_text_in_a_column_of_json_is_delivered_as_a_string() {
+    let store = &TestStore::embedded().await;
+    let text = fields(&[("details", json!("string"))]);
+    let mut of_json = text.clone();
+    of_json["fields"][0]["metadata"] = json!({ "s3mq.json": "true" });
+    let mut table = Foreign::new(store, plain(&of_json)).await;
+    let stored = [r#"{"details":"[1,\n 2]"}"#, r#"{"details":"[1,"}"#];
+    table.add(&text, stored).await;
+
+    let mut consumer = table.queue().await.consumer().open().await.unwrap();
+
+    let expected = [r#"{"details":[1, 2]}"#, r#"{"details":"[1,"}"#];
+    assert_eq!(lines(&next_batch(&mut consumer).await), expected);
+}
