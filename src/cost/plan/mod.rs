@@ -136,7 +136,7 @@ const LOST_PUTS: f64 = 3.5;
 const START_AND_END_MISSES: f64 = 40.0;
 /// The most LISTs of a producer or a consumer, not counting the LISTs of group commits and of idle
 /// consumers.
-const LISTS_PER_ROLE: f64 = 5.0;
+const LISTS_PER_ROLE: f64 = 7.0;
 
 /// About how long a bench takes for one sustained rate.
 pub(crate) fn run_seconds(info: &RunInfo) -> f64 {

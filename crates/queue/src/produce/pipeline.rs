@@ -113,6 +113,8 @@ impl Pipeline {
         commits: FileCommitter,
         mut incoming: mpsc::Receiver<NumberedBatch>,
     ) -> Result<Appended, CoreError> {
+        // The answer shows whether this store is MinIO, where each commit needs a read first.
+        self.lake.store().probe_key_lock(self.lake.prefix());
         let mut files = PendingFiles {
             limits: InFlightBatches::new(self.lake.store(), &self.options),
             uploads: FuturesOrdered::new(),
@@ -138,8 +140,9 @@ impl Pipeline {
             // known once it is stored.
             if !has_read_ahead
                 && !files.uploads.is_empty()
-                && let Some(commits) = idle
-                    .take_if(|commits| commits.group.is_none() && commits.committer.is_contended())
+                && let Some(commits) = idle.take_if(|commits| {
+                    commits.group.is_none() && commits.committer.gains_from_catching_up()
+                })
             {
                 has_read_ahead = true;
                 commit = Some(catch_up(commits));

@@ -102,6 +102,8 @@ fn a_running_producer_takes_added_columns_and_keeps_its_order() {
 fn a_stream_of_bad_rows_is_no_stream_of_requests_or_of_waits() {
     with_queue(0, async |queue, bucket| {
         let producer = adding(&queue, "a").open().await.unwrap();
+        // Meanwhile the producer asks whether the store is MinIO.
+        sleep(SECOND).await;
         for (row, expected) in [(r#"{"a":1.5}"#, 0..=0), (r#"{"b":1}"#, 10..=22)] {
             bucket.lock().requests.clear();
             for _ in 0..1_000 {

@@ -101,6 +101,13 @@ impl Store {
         !matches!(self.refusal(), Some(Refusal::NotOffered))
     }
 
+    /// Whether the store may accept a conditional PUT of an object that exists. Releases of MinIO
+    /// up to October 2025 do so while too many drives are away to read the object. A GET then
+    /// fails.
+    pub(crate) fn may_ignore_conditions(&self) -> bool {
+        self.may_lock_keys()
+    }
+
     /// Asks the store for a notification stream in the background, since its response decides
     /// [`Store::may_lock_keys`]. Does nothing if the store was already asked. The credentials must
     /// allow listing `directory`.

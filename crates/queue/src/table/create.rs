@@ -103,11 +103,16 @@ pub(crate) async fn create_if_absent(
         }
     };
     let check_marker = refuse_while_deleting(lake, "create");
-    let (marker_checked, place_checked, files_checked) =
-        tokio::join!(check_marker, check_place, check_files);
+    let (marker_checked, place_checked, files_checked, readable) = tokio::join!(
+        check_marker,
+        check_place,
+        check_files,
+        wait_until_readable(lake)
+    );
     marker_checked?;
     place_checked?;
     files_checked?;
+    readable?;
     create(lake, table).await?;
     if let NewTable::Rows { schema, .. } = table {
         for warning in schema.warnings() {
@@ -118,6 +123,14 @@ pub(crate) async fn create_if_absent(
     // entry.
     if requested_at.elapsed() > TIP_MAY_BE_STALE {
         take_back_if_late(lake, 0).await?;
+    }
+    Ok(())
+}
+
+/// Waits until the store can tell whether version 0 exists, if it might otherwise overwrite it.
+async fn wait_until_readable(lake: &Lake) -> Result<(), CoreError> {
+    if lake.store().may_ignore_conditions() {
+        lake.poll_entry(0).await?;
     }
     Ok(())
 }

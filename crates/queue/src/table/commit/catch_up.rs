@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use s3mq_clock::BootInstant;
 
-use super::tip::EarlierPut;
+use super::tip::{EarlierPut, FreeVersion};
 use super::waiting::Asking;
 use super::{Committer, Found, MAX_READS_AT_ONCE};
 use crate::error::CoreError;
@@ -124,6 +124,10 @@ impl Committer {
                     if self.next < self.seen_ahead {
                         Box::pin(refuse_gap(&lake, self.next..=self.next)).await?;
                     }
+                    self.found_free = Some(FreeVersion {
+                        version: self.next,
+                        requested_at,
+                    });
                     return Ok(Found::Nothing);
                 };
                 if let Some(found) = self.pass(&bytes, requested_at, proposal).await? {

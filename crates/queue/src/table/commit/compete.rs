@@ -108,6 +108,8 @@ impl Committer {
         let mut backoff = Backoff(FIRST_PAUSE);
 
         loop {
+            // This wait may be long, so the check of the tip comes after it.
+            self.wait_until_readable().await?;
             if !self.tip_exists().await? {
                 Box::pin(self.skip_cleaned_versions(proposal, attempts)).await?;
             }

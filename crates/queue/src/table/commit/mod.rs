@@ -10,7 +10,7 @@
 //! - `compete` PUTs version after version until the commit succeeds.
 //! - `catch_up` reads the entries of other writers.
 //! - `fast_forward` skips those entries after a long pause.
-//! - `tip` checks that the end of the log hasn't been cleaned away.
+//! - `tip` checks that the end of the log can be read, and hasn't been cleaned away.
 //! - `remaining` reads what such a cleanup has left.
 //!
 //! Four more submodules deal with writers that compete or are suspended:
@@ -42,6 +42,7 @@ use s3mq_clock::BootInstant;
 use s3mq_rows::Schema;
 use uuid::Uuid;
 
+use self::tip::FreeVersion;
 use self::turns::Turns;
 use self::waiting::Asking;
 use super::access::Access;
@@ -89,6 +90,10 @@ pub(crate) struct Committer {
     was_paused: bool,
     /// If `tip_seen` is older than this, the tip is checked again before a PUT.
     stale_after: Duration,
+    /// Whether the caller knows that nobody else commits to the table.
+    is_sole_writer: bool,
+    /// The last version that a GET has found free.
+    found_free: Option<FreeVersion>,
     identity_check: IdentityCheck,
     /// The latest entry that we committed.
     last_own_entry: Bytes,
@@ -133,6 +138,8 @@ impl Committer {
             tip_seen,
             was_paused: false,
             stale_after: TIP_MAY_BE_STALE,
+            is_sole_writer: false,
+            found_free: None,
             identity_check: IdentityCheck::new(tip, tip_seen),
             last_own_entry: Bytes::new(),
             timeout,
@@ -192,6 +199,7 @@ impl Committer {
     pub(crate) fn of_version(lake: Lake, version: u64) -> Self {
         Self {
             stale_after: Duration::MAX,
+            is_sole_writer: true,
             ..Self::after(lake, version - 1, BootInstant::now())
         }
     }
@@ -257,6 +265,11 @@ impl Committer {
     /// Whether other writers usually commit between two of our commits.
     pub(crate) fn is_contended(&self) -> bool {
         self.mean_rival_versions >= 0.5
+    }
+
+    /// Whether the next commit gets shorter if [`Self::catch_up`] comes before it.
+    pub(crate) fn gains_from_catching_up(&self) -> bool {
+        self.is_contended() || self.must_read_before_put()
     }
 }
 

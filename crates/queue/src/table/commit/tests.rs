@@ -231,10 +231,13 @@ async fn a_refusal_is_final_and_names_the_version() {
     let lake = Lake::new(&store, "queue".parse().unwrap()).unwrap();
 
     let (commit_id, bytes) = entry();
-    let error = Committer::after(lake, 1, BootInstant::now())
-        .commit(bytes, commit_id)
-        .await
-        .unwrap_err();
+    let mut committer = Committer::after(lake, 1, BootInstant::now());
+    // Otherwise a GET of the version would be refused first.
+    committer.found_free = Some(FreeVersion {
+        version: 2,
+        requested_at: BootInstant::now(),
+    });
+    let error = committer.commit(bytes, commit_id).await.unwrap_err();
 
     assert!(
         matches!(

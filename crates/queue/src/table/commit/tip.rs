@@ -2,6 +2,10 @@
 //!
 //! The store accepts a PUT of a version that retention has deleted, and no reader would find that
 //! entry. So a committer that hasn't seen the tip for a while looks for it again.
+//!
+//! MinIO may also accept a PUT of a version that it has, but can't read. There, each PUT follows a
+//! GET of its version. That narrows the gap and can't close it, so consumers look for overwritten
+//! commits too (`consume::sequences`).
 
 use s3mq_clock::BootInstant;
 
@@ -26,7 +30,29 @@ pub(super) enum EarlierPut {
 #[error("no answer came, and the log was cleaned beyond it meanwhile; it may be committed")]
 pub(super) struct CommitInDoubt;
 
+/// A version without an entry, and when the GET was sent that showed this.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FreeVersion {
+    pub version: u64,
+    pub requested_at: BootInstant,
+}
+
 impl Committer {
+    pub(super) fn must_read_before_put(&self) -> bool {
+        !self.is_sole_writer && self.lake.store().may_ignore_conditions()
+    }
+
+    /// Waits until the store can tell whether the version `next` exists, unless it just has.
+    pub(super) async fn wait_until_readable(&self) -> Result<(), CoreError> {
+        let was_just_read = self.found_free.is_some_and(|free| {
+            free.version == self.next && free.requested_at.elapsed() <= self.stale_after
+        });
+        if self.must_read_before_put() && !was_just_read {
+            self.lake.poll_entry(self.next).await?;
+        }
+        Ok(())
+    }
+
     /// Whether the version before `next` was seen recently or exists now. If not, the log was
     /// cleaned. Fails if the table was deleted or replaced.
     pub(super) async fn tip_exists(&mut self) -> Result<bool, CoreError> {
