@@ -137,7 +137,7 @@ impl Consumer {
             is_full: is_full.clone(),
             selection,
             skip_change_commits: options.skip_change_commits,
-            sequences: SequenceTracker::default(),
+            sequences: SequenceTracker::new(options.owed_from),
             replay: None,
             coming: sender,
         };

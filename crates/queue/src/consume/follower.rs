@@ -14,7 +14,7 @@ use super::fetch::{FetchedPart, FileFetch, confirm_entry};
 use super::inflight::InFlightLimits;
 use super::position::Position;
 use super::received::{LostFile, Received};
-use super::sequences::SequenceTracker;
+use super::sequences::{SequenceTracker, overwritten};
 use super::tail::LogTail;
 use crate::error::CoreError;
 use crate::log::entry::{Add, EndOfStream, Entry};
@@ -210,6 +210,24 @@ impl LogFollower {
         if let Some(replay) = &mut self.replay {
             replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
         }
+        if entry.is_foreign {
+            // Another client may add our files again, and copy their tags. Such tags don't continue
+            // a producer's sequence numbers, so they are ignored.
+            for add in &mut entry.adds {
+                add.origin = None;
+            }
+        }
+        let unread_append = self.sequences.unread_append(version, &entry);
+        let mut holes = self.sequences.holes(version, &entry);
+        if let Some(appended) = unread_append
+            && holes.is_empty()
+            && self.lake.store().may_ignore_conditions()
+        {
+            match Box::pin(overwritten(&self.lake, appended, &entry)).await {
+                Ok(hole) => holes.extend(hole),
+                Err(error) => return self.coming.send(PendingEvent::Ready(Err(error))).await,
+            }
+        }
         if entry.is_change() && self.skip_change_commits {
             let files = entry.adds.len();
             return self.send(LogEvent::Skipped { version, files }).await;
@@ -220,15 +238,7 @@ impl LogFollower {
                 self.lake.describe()
             );
         }
-        if entry.is_foreign {
-            // Another client may add our files again, and copy their tags. Such tags don't continue
-            // a producer's sequence numbers, so they are ignored.
-            for add in &mut entry.adds {
-                add.origin = None;
-            }
-        }
 
-        let holes = self.sequences.holes(&entry);
         if !holes.is_empty() {
             let has_same_files = |again: &Entry| again.adds == entry.adds;
             if let Err(error) = Box::pin(confirm_entry(&self.lake, version, has_same_files)).await {
@@ -246,14 +256,14 @@ impl LogFollower {
         self.fetch(Position::of_version(version), files, entry.commit_sent_us)
             .await?;
         // A hole has a position of its own, so that a subscription can acknowledge it.
-        for (file, origin) in (after_files..).zip(holes) {
+        for (file, hole) in (after_files..).zip(holes) {
             let position = Position {
                 version,
                 file,
                 message: 0,
             };
             if self.wants(position) {
-                let lost = LostFile::missing_from_log(position, origin);
+                let lost = LostFile::missing_from_log(position, hole);
                 self.send(LogEvent::Received(Received::Lost(lost))).await?;
             }
         }

@@ -33,6 +33,8 @@ pub struct ConsumerOptions {
     /// The order of the snapshot's files, if a subscription resumes a snapshot that it has read in
     /// part.
     pub(crate) resumed_order: Option<Order>,
+    /// The version at which a subscription has begun, before this consumer resumes it.
+    pub(crate) owed_from: Option<u64>,
     /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET
     /// for each version in the log.
     pub with_earlier_ends: bool,
@@ -57,6 +59,7 @@ impl Default for ConsumerOptions {
             start: Start::default(),
             from_snapshot: false,
             resumed_order: None,
+            owed_from: None,
             with_earlier_ends: true,
             poll: Poll::Adaptive {
                 expected: Duration::from_secs(1),

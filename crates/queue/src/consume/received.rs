@@ -12,6 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::dead_letter::DeadLetter;
 use super::inflight::SharedPermits;
 use super::position::Position;
+use super::sequences::Hole;
 use super::start_at::system_time;
 use crate::data::parquet_file::{Chunk, Data};
 use crate::data::rows::Rows;
@@ -363,12 +364,18 @@ pub struct LostFile {
 
 impl LostFile {
     /// Describes a file that was committed, but whose `add` action is missing from the log.
-    pub(super) fn missing_from_log(position: Position, origin: Option<Origin>) -> Self {
-        let reason = match origin {
-            Some(Origin { first_seq, .. }) => {
+    pub(super) fn missing_from_log(position: Position, hole: Hole) -> Self {
+        let mut origin = None;
+        let reason = match hole {
+            Hole::Messages(messages) => {
+                origin = Some(messages);
+                let first_seq = messages.first_seq;
                 format!("the log lacks a producer's messages from number {first_seq} on")
             }
-            None => "the entry has lost a line".to_owned(),
+            Hole::LostLine => "the entry has lost a line".to_owned(),
+            Hole::Overwritten(version) => {
+                format!("another writer has overwritten their commit, version {version}")
+            }
         };
         let rows = origin.map(|origin| origin.rows);
         Self {

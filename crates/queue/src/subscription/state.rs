@@ -43,6 +43,10 @@ pub(super) struct SubscriptionState {
     /// releases ignore this field, and drop it when they write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
+    /// The first version whose own messages the subscription is owed, since it began or was moved.
+    /// Releases before 0.2.0 drop this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_version: Option<u64>,
     /// The key column of a table of typed rows. It is set if the subscription names a key column or
     /// is `key_shared`. It must not change, since a message's key decides its slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -225,6 +229,8 @@ impl SubscriptionState {
             .collect();
         Self {
             subscription_type,
+            // A snapshot has the rows of its version, whichever commits added them.
+            first_version: Some(first.version + u64::from(first.is_in_snapshot())),
             slots,
             ..Self::default()
         }

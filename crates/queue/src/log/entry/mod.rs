@@ -109,6 +109,17 @@ pub struct EndOfStream {
     pub version: u64,
 }
 
+/// The process that wrote an entry, as far as a consumer needs it to notice overwritten commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Writer {
+    /// The id of the writer's first commit.
+    pub id: Uuid,
+    /// The version in which the writer has last added messages, before this entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_append: Option<u64>,
+}
+
 /// A data file that a version adds. Not all writers set the optional fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Add {
@@ -163,6 +174,7 @@ pub(crate) struct Entry {
     /// The entry's writer knew that the versions from this one on, up to its own, are
     /// [plain appends](Entry::is_plain_append_to). Its own version isn't included.
     pub appends_since: Option<u64>,
+    pub writer: Option<Writer>,
     pub commit_sent_us: Option<i64>,
     /// When the entry was committed, in Unix milliseconds of its writer's clock.
     pub committed_ms: Option<i64>,

@@ -10,7 +10,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::{
-    Add, DeletionVector, EndOfStream, Entry, Metadata, Origin, ProducerEpoch, Protocol, Txn,
+    Add, DeletionVector, EndOfStream, Entry, Metadata, Origin, ProducerEpoch, Protocol, Txn, Writer,
 };
 use crate::data::columns::PartitionValues;
 use crate::data::stamps::ProducerStamps;
@@ -103,6 +103,8 @@ struct CommitInfoLine {
     table_id: Option<String>,
     #[serde(rename = "s3mq.appendsSince")]
     appends_since: Option<u64>,
+    #[serde(rename = "s3mq.writer")]
+    writer: Option<Writer>,
     #[serde(rename = "s3mq.commitSentUs")]
     commit_sent_us: Option<i64>,
     #[serde(rename = "s3mq.end")]
@@ -187,6 +189,7 @@ impl Entry {
         self.is_foreign = self.commit_id.is_none();
         self.table_id = self.table_id.take().or(info.table_id);
         self.appends_since = self.appends_since.or(info.appends_since);
+        self.writer = self.writer.or(info.writer);
         self.commit_sent_us = self.commit_sent_us.or(info.commit_sent_us);
         let committed_ms = info
             .in_commit_timestamp

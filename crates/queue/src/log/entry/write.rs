@@ -5,7 +5,7 @@ use object_store::PutPayload;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{ENGINE_INFO, EndOfStream, Origin, Txn};
+use super::{ENGINE_INFO, EndOfStream, Origin, Txn, Writer};
 use crate::data::stamps::ProducerStamps;
 
 /// The field of a `commitInfo` that marks a commit as ours, and tells it from any other.
@@ -264,9 +264,14 @@ pub(crate) fn commit_of_metadata(
     lines
 }
 
-/// Adds the table's id and [`Entry::appends_since`](super::Entry::appends_since) to a commit that
-/// this module built. All such commits begin with their `commitInfo`.
-pub(crate) fn with_table_info(entry: Bytes, table_id: Option<&str>, appends_since: u64) -> Bytes {
+/// Adds the table's id, [`Entry::appends_since`](super::Entry::appends_since) and the writer to a
+/// commit that this module built. All such commits begin with their `commitInfo`.
+pub(crate) fn with_table_info(
+    entry: Bytes,
+    table_id: Option<&str>,
+    appends_since: u64,
+    writer: Writer,
+) -> Bytes {
     const START: &str = r#"{"commitInfo":{"#;
     let Some(id) = table_id else {
         return entry;
@@ -275,8 +280,9 @@ pub(crate) fn with_table_info(entry: Bytes, table_id: Option<&str>, appends_sinc
         return entry;
     };
     let id = json!(id);
-    let start = format!(r#"{START}"{TABLE_ID}":{id},"s3mq.appendsSince":{appends_since},"#);
-    [start.as_bytes(), rest].concat().into()
+    let table = format!(r#"{START}"{TABLE_ID}":{id},"s3mq.appendsSince":{appends_since},"#);
+    let writer = format!(r#""s3mq.writer":{},"#, json!(writer));
+    [table.as_bytes(), writer.as_bytes(), rest].concat().into()
 }
 
 fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {

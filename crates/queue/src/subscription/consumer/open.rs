@@ -121,6 +121,7 @@ impl Subscription {
         let mut schedule = DeliverySchedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
         schedule.seeks = before.seeks;
+        schedule.first_version = before.first_version;
         schedule.commits = ReadCommits::new(before.last_commit, before.acknowledged_commit());
         // A standby keeps its predecessor's count of ended streams, even if the predecessor has
         // finished. The standby then finishes too, instead of waiting for more streams.
@@ -226,6 +227,7 @@ impl Subscription {
             if let Some(commit) = KnownCommit::of_position(&shared.lake, first).await? {
                 shared.schedule.lock().commits.note_start(commit);
             }
+            shared.schedule.lock().first_version = state.first_version;
             shared.schedule.lock().take(&state.slots);
             shared.lease.flush().await?;
         }
@@ -249,6 +251,7 @@ fn state_to_save(
         let mut state = SubscriptionState {
             subscription_type,
             seeks: schedule.seeks,
+            first_version: schedule.first_version,
             // `in_table` keeps this only while the content is still open.
             awaits_content: true,
             skips_change_commits,

@@ -125,6 +125,7 @@ impl TableReader {
         self.opening.spawn(async move {
             // Lock the schedule only inside the task, since the caller may hold this lock.
             options.reading = schedule.lock().reading();
+            options.owed_from = schedule.lock().first_version;
             // Every message that a crashed consumer may have had is suspected, so the table's latest
             // version must be read after the takeover.
             if schedule.lock().needs_latest_version() {

@@ -287,7 +287,9 @@ async fn next_assignment(
         let consumer = Consumer::open(lake, options.consumer.clone()).await?;
         let first = consumer.first_position();
         drop(consumer);
-        assignment.slots = SubscriptionState::beginning_at(options.subscription_type, first).slots;
+        let begun = SubscriptionState::beginning_at(options.subscription_type, first);
+        assignment.slots = begun.slots;
+        assignment.first_version = begun.first_version;
         assignment.last_commit = KnownCommit::of_position(lake, first).await?;
     }
     if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some()) {

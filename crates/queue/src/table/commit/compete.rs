@@ -14,7 +14,7 @@ use super::{
 use crate::error::CoreError;
 use crate::log::cleaned::has_expired_before;
 use crate::log::data_files::{restrict_stats, store_again_if_old};
-use crate::log::entry::{Entry, with_table_info};
+use crate::log::entry::{Entry, Writer, with_table_info};
 use crate::log::requests::Written;
 use crate::storage::{Backoff, MAX_BACKOFF};
 use crate::table::proposal::Proposal;
@@ -188,7 +188,12 @@ impl Committer {
             restrict_stats(&self.lake, proposal.files_to_keep());
             attempts.first_put = BootInstant::now();
         }
-        let entry = with_table_info(proposal.entry(), self.lake.table_id(), self.appends_since);
+        let writer = self.writer.unwrap_or(Writer {
+            id: proposal.commit_id(),
+            last_append: None,
+        });
+        let table_id = self.lake.table_id();
+        let entry = with_table_info(proposal.entry(), table_id, self.appends_since, writer);
 
         let began = BootInstant::now();
         let (written, puts_sent) = self
@@ -328,7 +333,14 @@ impl Committer {
         if let Some(recent) = &self.recent_entries {
             recent.note(version, &entry);
         }
-        self.advance(&Entry::parse(&entry).unwrap_or_default());
+        let parsed = Entry::parse(&entry).unwrap_or_default();
+        self.advance(&parsed);
+        self.writer = parsed.writer;
+        if let Some(writer) = &mut self.writer
+            && !parsed.adds.is_empty()
+        {
+            writer.last_append = Some(version);
+        }
         self.last_own_entry = entry;
         self.was_paused = false;
         self.tip_seen = self.tip_seen.max(attempts.start);

@@ -52,7 +52,7 @@ use super::open::OpenedTable;
 use super::proposal::{Fixed, Proposal};
 use super::writing::check_file_schema;
 use crate::error::CoreError;
-use crate::log::entry::Entry;
+use crate::log::entry::{Entry, Writer};
 use crate::log::lake::Lake;
 
 pub(crate) use late::{LONG_PAUSE, is_cleaned, skip_if_late, take_back_if_late};
@@ -97,6 +97,8 @@ pub(crate) struct Committer {
     identity_check: IdentityCheck,
     /// The latest entry that we committed.
     last_own_entry: Bytes,
+    /// What our next entry says of us; `None` before our first commit.
+    writer: Option<Writer>,
     /// How long one version is tried, not counting outages of the store.
     timeout: Duration,
     /// A moving average of how many versions other writers commit between two of our commits.
@@ -142,6 +144,7 @@ impl Committer {
             found_free: None,
             identity_check: IdentityCheck::new(tip, tip_seen),
             last_own_entry: Bytes::new(),
+            writer: None,
             timeout,
             mean_rival_versions: 0.0,
             rival_versions: 0,

@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const STREAM: &str = "[[rule]]\nmethod = 'LIST'\nkey = 'queue/'\n";
 
 /// The configuration of an embedded server that behaves like MinIO.
-fn like_minio() -> s3mq_server::Config {
+pub(super) fn like_minio() -> s3mq_server::Config {
     let model = Model::built_in("minio-lan").unwrap().unwrap();
     s3mq_server::Config {
         model: Some(model),
@@ -26,7 +26,7 @@ fn like_minio() -> s3mq_server::Config {
     }
 }
 
-async fn faulty_minio(rules: &str) -> TestStore {
+pub(super) async fn faulty_minio(rules: &str) -> TestStore {
     let mut config = like_minio();
     config.faults = Some(Faults::parse(rules).unwrap());
     TestStore::of(config).await

@@ -4,6 +4,7 @@
 mod catch_up;
 mod commits;
 mod discovery;
+mod overwrites;
 mod preflight;
 mod proxy;
 mod reads;

@@ -105,6 +105,8 @@ pub(in crate::subscription) struct DeliverySchedule {
     pub commits: ReadCommits,
     /// See [`SubscriptionState::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
+    /// See [`SubscriptionState::first_version`].
+    pub first_version: Option<u64>,
     /// Whether the messages are bytes or rows. A subscription that was opened before its table
     /// existed learns this only from the first batch.
     content: Content,
@@ -146,6 +148,7 @@ impl DeliverySchedule {
             last_version_with_data: 0,
             commits: ReadCommits::new(None, None),
             seeks: 0,
+            first_version: None,
             content: options.consumer.reading.content,
             ended: EndedStreams::default(),
         }
@@ -182,6 +185,7 @@ impl DeliverySchedule {
     /// takes the newly assigned slots. Returns whether there were any new slots.
     pub(crate) fn follow(&mut self, assignment: &SubscriptionState, id: Uuid) -> bool {
         self.seeks = assignment.seeks;
+        self.first_version = assignment.first_version;
         if self.ended.version < assignment.ended.version {
             self.ended = assignment.ended.continued();
         }
