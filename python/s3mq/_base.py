@@ -6,6 +6,7 @@ import asyncio
 import atexit
 import math
 import multiprocessing.util
+import os
 import sys
 import threading
 import warnings
@@ -17,8 +18,9 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal
 
 from . import _native, _pandas
-from ._callbacks import Callbacks, all_callbacks
+from ._callbacks import Callbacks
 from ._errors import Error, UnavailableError, UnclosedWarning
+from ._exit import await_closed, report_loss, uncaught_exception
 from ._metrics import ConsumerMetrics, ProducerMetrics
 from ._types import ArrowArray, ArrowStream, QueueOptions, Seconds
 from ._waiting import end_logging, finish, refuse_eventlet, start_logging, wait
@@ -26,10 +28,9 @@ from ._waiting import end_logging, finish, refuse_eventlet, start_logging, wait
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-# How long closing may take after Ctrl-C or a cancellation, for all `with` blocks and the exit together.
+# How long to wait for closing after Ctrl-C or a cancellation, for all `with` blocks together. It then goes on in the
+# background, and the exit waits for it.
 INTERRUPTED_SECONDS = 0.7
-# How long any other exit waits for what is being closed.
-EXIT_SECONDS = 3
 MAX_BATCH_MESSAGES = 65_536
 
 CloseReason = Literal["finished", "interrupted", "failed"]
@@ -53,8 +54,9 @@ def _start() -> None:
         _has_started = True
         start_logging()
         if multiprocessing.parent_process():
-            # The forked workers of multiprocessing end without atexit.
-            multiprocessing.util.Finalize(None, _close_after_threads, exitpriority=0)
+            # The forked workers of multiprocessing end without atexit. This finalizer comes after their own, since it
+            # may end the process.
+            multiprocessing.util.Finalize(None, _close_after_threads, exitpriority=-1_000)
 
 
 def open_queue(
@@ -135,7 +137,8 @@ class Closable:
     def _abandon(self) -> None:
         # This object may be collected while an unrelated exception is handled.
         self._reason = self._reason or "finished"
-        self._close(EXIT_SECONDS).cancel()
+        # After an interruption, only the messages are worth waiting for, and no maintenance.
+        self._close(0 if self._reason == "interrupted" else None).cancel()
 
     def __del__(self, is_forked: Callable[[], bool] = _native.is_forked) -> None:
         # The default keeps the function while the interpreter takes this module apart.
@@ -143,16 +146,28 @@ class Closable:
             self._abandon()
 
 
+def _fail_worker() -> None:
+    sys.stdout.flush()
+    os._exit(1)
+
+
 @atexit.register
-def _close_all() -> None:
+def _close_all(fail: Callable[[], None] = _native.fail_at_exit) -> None:
+    """Closes whatever is open, and calls `fail` if messages are lost."""
     if _native.is_forked() or not _has_started:
         return
+
+    def fail_on_loss() -> None:
+        if report_loss():
+            fail()
+
     # In reverse order, and all of them even if a warning is raised.
     with ExitStack() as steps:
+        steps.callback(fail_on_loss)
         steps.callback(end_logging)
-        steps.callback(_await_closed)
+        steps.callback(await_closed)
         for closable in list(_open):
-            closable._reason = close_reason(_uncaught_exception())
+            closable._reason = close_reason(uncaught_exception())
             steps.callback(closable.__del__)
 
 
@@ -167,24 +182,7 @@ def _close_after_threads() -> None:
 
         threading.Thread(target=close, daemon=False).start()
     else:
-        _close_all()
-
-
-def _uncaught_exception() -> BaseException | None:
-    """The exception with which the interpreter exits. An interactive interpreter outlives its exceptions."""
-    return None if hasattr(sys, "ps1") else getattr(sys, "last_value", None)
-
-
-def _await_closed() -> None:
-    was_interrupted = isinstance(_uncaught_exception(), KeyboardInterrupt)
-    deadline = monotonic() + (patience() if was_interrupted else EXIT_SECONDS)
-    try:
-        wait(_native.closed_all(), max(0, deadline - monotonic()))
-        for callbacks in list(all_callbacks):
-            callbacks.join(deadline=deadline)
-    except (TimeoutError, KeyboardInterrupt):
-        problem = "s3mq exits before all is closed: messages may be uncommitted, or acknowledgements unsaved"
-        warnings.warn(problem, UnclosedWarning, stacklevel=1)
+        _close_all(_fail_worker)
 
 
 class BaseProducer(Closable):

@@ -20,6 +20,7 @@ from ._base import (
     patience,
 )
 from ._errors import Error
+from ._exit import giving_up_on_interrupt
 from ._native import Batch, Message
 from ._types import (
     ArrowArray,
@@ -108,7 +109,7 @@ class _Block(Closable):
             return
         self._reason = close_reason(error)
         if kind is KeyboardInterrupt:
-            with suppress(TimeoutError):
+            with suppress(TimeoutError), giving_up_on_interrupt():
                 wait(self._close(0), patience())
         elif kind is SystemExit:
             # A handler of SIGTERM raises this, so only the messages are worth waiting for.
@@ -166,6 +167,7 @@ class Producer(BaseProducer, _Block):
         try:
             wait(call, timeout)
         except Error:
+            self._inner.confirm()
             self._callbacks.join(callbacks, deadline)
             raise
         self._callbacks.join(callbacks, deadline)

@@ -50,4 +50,4 @@ class ForkError(Error, RuntimeError):
 
 
 class UnclosedWarning(RuntimeWarning):
-    """A producer was dropped with messages that weren't committed, or closing was cut short."""
+    """A producer was dropped with messages that weren't committed yet."""

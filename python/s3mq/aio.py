@@ -182,6 +182,7 @@ class Producer(BaseProducer, _Block):
         try:
             await finish(call)
         except Error:
+            self._inner.confirm()
             await self._callbacks.join_async(callbacks)
             raise
         await self._callbacks.join_async(callbacks)

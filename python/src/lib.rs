@@ -34,9 +34,9 @@ mod _native {
         logs::{set_debug_logging, take_logs, wait_for_logs},
         message::{Batch, Message},
         options::seconds,
-        producer::{Commit, Producer},
+        producer::{Commit, Producer, unconfirmed_messages},
         queue::{Queue, open_queue, prometheus_text},
-        runtime::is_forked,
+        runtime::{fail_at_exit, is_forked},
         sample::propose_schema,
         store::{Store, start_store},
     };

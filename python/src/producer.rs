@@ -19,6 +19,27 @@ use crate::options::Argument;
 use crate::runtime::Local;
 use crate::values::from_python;
 
+/// The producers that are still closing, or whose closing has failed without the program's
+/// knowledge.
+static UNCONFIRMED: Mutex<Vec<Arc<QueueProducer>>> = Mutex::new(Vec::new());
+
+/// How many messages would be lost without notice if the process ended now.
+#[pyfunction]
+pub(crate) fn unconfirmed_messages() -> u64 {
+    let mut count = 0;
+    for producer in UNCONFIRMED.lock().iter() {
+        let metrics = producer.metrics();
+        count += metrics.pending + metrics.failed;
+    }
+    count
+}
+
+fn confirm(producer: &Arc<QueueProducer>) {
+    UNCONFIRMED
+        .lock()
+        .retain(|other| !Arc::ptr_eq(other, producer));
+}
+
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct Producer(Local<Arc<QueueProducer>>);
 
@@ -227,7 +248,19 @@ impl Producer {
         // Poll `close` once, so that the producer already refuses new messages when this method
         // returns.
         let _ = producer.close().now_or_never();
-        Call::closing(async move { producer.close().await })
+        confirm(&producer);
+        UNCONFIRMED.lock().push(producer.clone());
+        Call::closing(async move {
+            producer.close().await?;
+            confirm(&producer);
+            Ok(())
+        })
+    }
+
+    /// Notes that the program gets the error of a closed producer, so the exit needn't report it.
+    fn confirm(&self) -> PyResult<()> {
+        confirm(self.0.get()?);
+        Ok(())
     }
 
     fn committed(&self) -> PyResult<u64> {

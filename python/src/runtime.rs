@@ -62,6 +62,22 @@ fn watch_for_forks() {
     unsafe { libc::pthread_atfork(None, None, Some(in_child)) };
 }
 
+/// Makes the process end with the exit code 1. Python ignores the exceptions of its own exit
+/// handlers, and `os._exit` would skip the handlers that are left.
+#[pyfunction]
+#[allow(unsafe_code, reason = "only C's handlers run after all of Python's")]
+pub(crate) fn fail_at_exit() {
+    extern "C" fn fail() {
+        // SAFETY: the first call flushes all of C's streams, and the second ends the process.
+        unsafe {
+            libc::fflush(std::ptr::null_mut());
+            libc::_exit(1);
+        }
+    }
+    // SAFETY: Python never unloads an extension.
+    unsafe { libc::atexit(fail) };
+}
+
 /// A value that only the process that created it may use. A forked child leaks the value, because
 /// dropping it could deadlock, or deregister the parent's sockets from the poller that both
 /// processes share.

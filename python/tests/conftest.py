@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import subprocess
 import sys
 import sysconfig
@@ -61,6 +62,14 @@ def line(process: Process) -> str:
 def end(process: Process) -> tuple[int, str, str]:
     printed, complaints = process.communicate(timeout=PATIENCE)
     return process.returncode, printed, complaints
+
+
+def give_up_at_exit(process: Process) -> None:
+    """Presses Ctrl-C once the exit says that it waits."""
+    assert process.stderr
+    while "waiting for the store" not in (complaint := process.stderr.readline()):
+        assert complaint, "the exit didn't wait"
+    process.send_signal(signal.SIGINT)
 
 
 @pytest.fixture(autouse=True)

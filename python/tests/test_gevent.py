@@ -5,7 +5,7 @@ import sys
 import textwrap
 
 import pytest
-from conftest import DENY, STALL, Run, end, line, receive, send
+from conftest import DENY, STALL, Run, end, give_up_at_exit, line, receive, send
 
 import s3mq
 
@@ -67,8 +67,9 @@ def test_timeouts_kills_and_ctrl_c_end_waits(python: Run) -> None:
     process = python(patched(code))
     assert [line(process) for _ in range(3)] == ["timeout", "gevent's timeout", "GreenletExit"]
     process.send_signal(signal.SIGINT)
+    give_up_at_exit(process)
     status, _, complaints = end(process)
-    assert status == -signal.SIGINT and "exits before all is closed" in complaints, complaints
+    assert status == -signal.SIGINT and "1 message is not committed, and lost" in complaints, complaints
 
 
 def test_a_signal_handler_may_close_what_greenlets_wait_for(python: Run) -> None:
@@ -93,7 +94,6 @@ def test_a_signal_handler_may_close_what_greenlets_wait_for(python: Run) -> None
 def test_the_exit_closes_what_is_open_beside_greenlets_that_wait(python: Run, queue: s3mq.Queue) -> None:
     send(queue, "a")
     code = """
-        s3mq._base.EXIT_SECONDS = 120
         billing = queue.subscribe("billing", ack_interval=60, lease=180)
         next(billing).ack()
         gevent.spawn(list, billing)
@@ -101,7 +101,7 @@ def test_the_exit_closes_what_is_open_beside_greenlets_that_wait(python: Run, qu
         producer.send("b").add_done_callback(lambda _: print("committed"))
     """
     status, printed, complaints = end(python(patched(code)))
-    assert (status, printed) == (0, "committed\n") and "before all is closed" not in complaints, complaints
+    assert (status, printed) == (0, "committed\n") and "lost" not in complaints, complaints
     with queue.subscribe("billing") as billing:
         assert receive(billing).data == b"b"
 
@@ -115,7 +115,7 @@ def test_records_are_logged_while_no_call_waits(python: Run) -> None:
         queue.producer().send("a")
         print(logged.wait(120))
     """
-    assert end(python(patched(code)))[:2] == (0, "True\n")
+    assert end(python(patched(code)))[:2] == (1, "True\n")
 
 
 @pytest.mark.parametrize("store", [DENY], indirect=True, ids=["403"])
@@ -128,7 +128,8 @@ def test_records_are_logged_if_only_the_pool_has_used_s3mq(python: Run) -> None:
         while not logged:
             gevent.sleep(0.01)
     """
-    assert end(python(PATCH + textwrap.dedent(code)))[0] == 0
+    status, _, complaints = end(python(PATCH + textwrap.dedent(code)))
+    assert status == 1 and "1 message is not committed, and lost" in complaints
 
 
 @pytest.mark.parametrize("patch", PATCHES)

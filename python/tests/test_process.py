@@ -3,7 +3,7 @@
 import signal
 
 import pytest
-from conftest import STALL, Run, end, line, receive, send
+from conftest import DENY, FIRST_COMMIT, STALL, Run, end, give_up_at_exit, line, receive, rule, send
 
 import s3mq
 
@@ -14,6 +14,61 @@ WAITS = {
     "iteration": "with queue.subscribe('a') as one: print(); next(one)",
     "standby": "one = queue.subscribe('a', type='failover'); print(); queue.subscribe('a')",
 }
+
+
+# The commit takes longer than any wait after an interruption.
+@pytest.mark.parametrize("store", [rule("action = 'delay'\ndelay_ms = 4000", FIRST_COMMIT)], indirect=True, ids=["slow"])
+def test_the_exit_waits_for_a_slow_store(python: Run, store: s3mq.testing.Store) -> None:
+    programs = {
+        "unclosed": ("producer = queue.producer(); producer.send('a')", 0),
+        "dropped": ("queue.producer().send('a')", 0),
+        "interrupted": ("with queue.producer() as one: one.send('a'); raise KeyboardInterrupt", -signal.SIGINT),
+    }
+    processes = {name: python(OPEN.replace("orders", name) + code) for name, (code, _) in programs.items()}
+    for name, process in processes.items():
+        code, _, complaints = end(process)
+        assert code == programs[name][1], complaints
+        assert "lost" not in complaints
+        with store.queue(name).consumer() as consumer:
+            assert receive(consumer).data == b"a"
+
+
+@pytest.mark.parametrize("store", [STALL], indirect=True, ids=["stall"])
+def test_ctrl_c_gives_up_the_wait_at_exit_and_counts_the_lost_messages(python: Run) -> None:
+    process = python(OPEN + "producer = queue.producer(); producer.send('a'); producer.send('b')")
+    give_up_at_exit(process)
+    code, _, complaints = end(process)
+    assert code == 1
+    assert "2 messages are not committed, and lost" in complaints
+
+
+@pytest.mark.parametrize("store", [DENY], indirect=True, ids=["403"])
+def test_the_exit_fails_if_its_commit_is_refused(python: Run) -> None:
+    code, _, complaints = end(python(OPEN + "producer = queue.producer(commit_interval=3600); producer.send('a')"))
+    assert code == 1
+    assert "1 message is not committed, and lost" in complaints
+
+
+@pytest.mark.parametrize("store", [DENY], indirect=True, ids=["403"])
+def test_the_exit_fails_only_for_a_loss_that_the_program_was_not_told_of(python: Run) -> None:
+    dropped = python("""
+        import s3mq
+        s3mq.Queue("dropped").producer().send("a")
+        s3mq._native.closed_all().wait()
+    """)
+    in_worker = python("""
+        import multiprocessing, sys, s3mq
+        work = lambda: s3mq.Queue("worker").producer().send("a")
+        (worker := multiprocessing.get_context("fork").Process(target=work)).start()
+        worker.join()
+        sys.exit(worker.exitcode)
+    """)
+    told = python("""
+        import contextlib, s3mq
+        with contextlib.suppress(s3mq.Error), s3mq.Queue("told").producer() as producer:
+            producer.send("a")
+    """)
+    assert [end(process)[0] for process in (dropped, in_worker, told)] == [1, 1, 0]
 
 
 @pytest.mark.parametrize("store", [STALL], indirect=True, ids=["stall"])
@@ -28,16 +83,18 @@ threading.Thread(target=lambda: (is_waiting.wait(), os.kill(os.getpid(), signal.
 """
     processes = {name: python(OPEN.replace("orders", name) + prelude + code) for name, code in WAITS.items()}
     for name, process in processes.items():
+        has_messages = name in ("send", "result")
+        if has_messages:
+            give_up_at_exit(process)
         code, _, complaints = end(process)
-        assert code == -signal.SIGINT and "KeyboardInterrupt" in complaints and "panic" not in complaints, name
-        assert "UnclosedWarning" in complaints or name not in ("send", "result"), complaints
+        assert code == -signal.SIGINT and "panic" not in complaints, name
+        assert ("and lost" if has_messages else "KeyboardInterrupt") in complaints, complaints
 
 
 @pytest.mark.parametrize("store", [STALL], indirect=True, ids=["stall"])
 def test_timeouts_and_cancellations_end_such_waits_too(python: Run) -> None:
     process = python("""
         import asyncio, s3mq.aio
-        s3mq._base.EXIT_SECONDS = 0
         producer = s3mq.Queue("orders").producer()
         for call in (producer.send("a").result, producer.flush, producer.close):
             try:
@@ -61,8 +118,9 @@ def test_timeouts_and_cancellations_end_such_waits_too(python: Run) -> None:
 
         asyncio.run(main())
     """)
+    give_up_at_exit(process)
     code, printed, complaints = end(process)
-    assert (code, printed) == (0, 3 * "timeout\n" + "True\n") and "exits before all is closed" in complaints
+    assert (code, printed) == (1, 3 * "timeout\n" + "True\n") and "8 messages are not committed" in complaints
 
 
 def test_a_signal_handler_may_close_what_the_main_thread_waits_for(python: Run, queue: s3mq.Queue) -> None:
@@ -103,7 +161,6 @@ def test_an_exception_of_a_signal_handler_skips_no_message(python: Run) -> None:
 def test_forked_workers_of_multiprocessing_commit_what_they_leave_open(python: Run, queue: s3mq.Queue) -> None:
     process = python("""
         import multiprocessing, threading, s3mq
-        s3mq._base.EXIT_SECONDS = 120
 
         def work(is_in_thread):
             global producer
@@ -171,7 +228,6 @@ def test_the_exit_closes_what_is_open_beside_threads_that_wait(python: Run, queu
     send(queue, "a")
     process = python("""
         import threading, s3mq
-        s3mq._base.EXIT_SECONDS = 120
         queue = s3mq.Queue("orders")
         billing = queue.subscribe("billing", ack_interval=60, lease=180)
         next(billing).ack()
