@@ -1,4 +1,4 @@
-"""Runs the manual's backup as it is printed, beside a producer and the workers of a shared subscription.
+"""Runs `s3mq backup` beside a producer and the workers of a shared subscription, and restores the copy with `mc`.
 
 The store is the MinIO that the environment names. A proxy lists the log with gaps. It also delays the listings of the
 workers' objects, so that the workers rewrite those objects between a listing and the copy.
@@ -19,8 +19,6 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from scripts.built import ROOT, program
-
-from .manual import blocks
 
 WORKERS = 3
 FAULTS = """
@@ -115,26 +113,31 @@ def wait_for_gaps(queue: str, producer: subprocess.Popen[str]) -> None:
     sys.exit("the producer has ended")
 
 
-def check_recipe(path: str, address: str) -> None:
+def check_backup(path: str, address: str) -> None:
     bucket = f"store/{os.environ['MINIO_S3_BUCKET']}"
-    printed = [code for code in blocks(ROOT / "docs/operating.md", "sh") if "mc mirror" in code]
-    backup, proof = (code.replace("ALIAS/BUCKET", bucket).replace("events", path) for code in printed)
     if shell(f"echo first | s3mq send --lake-path {path}; s3mq receive --lake-path {path} --subscription billing"):
         sys.exit("the queue can't be created")
 
     with running_producer(path, address) as producer, running_workers(path):
         wait_for_gaps(f"{bucket}/{path}", producer)
-        if shell(backup + proof):
-            sys.exit("the manual's backup fails")
+        if shell(f"s3mq backup --lake-path {path} --to backup --endpoint http://{address}"):
+            sys.exit("the backup fails")
 
-    # The copy also has the data files of later commits, which it doesn't need.
-    needed = re.findall(r"part-[\w-]+\.parquet", Path(f"backup/_delta_log/{1:020}.json").read_text())[0]
-    for pattern in (f"_delta_log/{2:020}.json", needed, "_s3mq/*/billing/cursor.json"):
-        file = next(Path("backup").glob(pattern))
-        moved = file.rename("moved")
-        if shell(proof) == 0:
-            sys.exit(f"the manual's proof accepts a backup without {file}")
-        moved.rename(file)
+    restored = f"{path}-restored"
+    if shell(f"mc mirror backup/{path} {bucket}/{restored}"):
+        sys.exit("the backup can't be copied back")
+    messages = output("receive", f"--lake-path={restored}")
+    if not messages.startswith("first\nmessage\n") or not output("receive", f"--lake-path={path}").startswith(messages):
+        sys.exit("the restored queue has other messages than the original")
+    if output("receive", f"--lake-path={restored}", "--subscription=billing") != messages.removeprefix("first\n"):
+        sys.exit("the restored subscription doesn't go on where it was")
+    names = [json.loads(line)["name"] for line in output("stats", f"--lake-path={restored}", "--json").splitlines()]
+    if names != ["billing", "jobs"]:
+        sys.exit(f"the restored queue has the subscriptions {names}")
+
+
+def output(*arguments: str) -> str:
+    return subprocess.check_output(["s3mq", *arguments], text=True)
 
 
 def main() -> None:
@@ -150,7 +153,7 @@ def main() -> None:
         path = f"backup-{uuid.uuid4()}"
         with faulty_proxy(path) as address:
             os.environ.update({"MC_CONFIG_DIR": f"{directory}/mc", "MC_HOST_store": f"http://{keys}@{address}"})
-            check_recipe(path, address)
+            check_backup(path, address)
 
 
 if __name__ == "__main__":

@@ -120,7 +120,7 @@ mod tests {
         // The consumer role has no option that causes these.
         (
             [2, 2, 1, 1],
-            "InsideTable OtherKey OtherContent NotCumulative",
+            "InsideTable NotEmpty OtherKey OtherContent NotCumulative",
         ),
     ];
 

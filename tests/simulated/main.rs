@@ -12,6 +12,7 @@
 mod support;
 
 mod assertions;
+mod backup;
 mod checkpoints;
 mod clocks;
 mod compare;

@@ -123,6 +123,8 @@ pub(crate) enum CoreError {
          place outside that table"
     )]
     InsideTable { place: String, outer: String },
+    #[error("{0} isn't empty; give a new or empty place for the backup")]
+    NotEmpty(String),
     #[error(
         "the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages",
         versions(.missing)
@@ -336,6 +338,7 @@ impl CoreError {
         match self {
             Self::OutsideLog { .. }
             | Self::InsideTable { .. }
+            | Self::NotEmpty(_)
             | Self::OtherType { .. }
             | Self::OtherKey { .. }
             | Self::OtherContent { .. }

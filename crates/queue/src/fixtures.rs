@@ -84,6 +84,7 @@ fn table_errors() -> Vec<CoreError> {
             reason: detail(),
         },
         ForeignTable(place()),
+        NotEmpty(place()),
         Foreign {
             place: place(),
             foreign: self::Foreign::one("a".into()),

@@ -50,6 +50,7 @@
 //! [`low_level`] is a frozen API, and [`storage`] has its connection to the store. A new program
 //! needs them only for transactions, for making checkpoints itself, and for deleting tables.
 
+mod backup;
 mod blocking;
 mod compat;
 mod consume;

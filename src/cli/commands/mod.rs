@@ -1,5 +1,6 @@
 //! The commands. Each module has the flags of one command, and the function that runs it.
 
+mod backup;
 pub(super) mod bench;
 mod capacity;
 mod check;
@@ -54,6 +55,7 @@ pub(super) enum Command {
     Maintain(maintain::Args),
     Subscription(subscription::Args),
     Stats(stats::Args),
+    Backup(backup::Args),
     Clean(clean::Args),
     // Producers start this command, people don't.
     #[command(hide = true)]
@@ -87,6 +89,7 @@ impl Command {
                 Self::Maintain(args) => maintain::run(args).await,
                 Self::Subscription(args) => subscription::run(args).await,
                 Self::Stats(args) => stats::run(args).await,
+                Self::Backup(args) => backup::run(args).await,
                 Self::Clean(args) => clean::run(args, &given).await,
                 Self::Layers(args) => Err(layers::run(&args)),
                 Self::Merge(args) => merge::run(args),

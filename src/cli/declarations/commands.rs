@@ -6,6 +6,7 @@ pub(crate) type CommandSet = &'static [&'static str];
 /// The commands of all these sets.
 pub(super) type Commands = &'static [CommandSet];
 
+pub(super) const BACKUP: CommandSet = &["backup"];
 pub(super) const BENCH: CommandSet = &["bench"];
 pub(super) const CAPACITY: CommandSet = &["capacity"];
 pub(super) const CHECK: CommandSet = &["check"];
@@ -39,7 +40,14 @@ pub(crate) const ROLES: CommandSet = &["producer", "consumer"];
 /// The commands that carry a user's messages.
 pub(super) const PIPES: CommandSet = &["send", "receive"];
 /// The commands that look after a queue.
-pub(super) const UPKEEP: CommandSet = &["clean", "maintain", "preload", "stats", "subscription"];
+pub(super) const UPKEEP: CommandSet = &[
+    "backup",
+    "clean",
+    "maintain",
+    "preload",
+    "stats",
+    "subscription",
+];
 /// The other commands that reach a store.
 pub(super) const TOOLS: CommandSet = &["check", "checkpoint", "compare", "report", "worker"];
 

@@ -7,9 +7,9 @@ use super::Heading::{
 use super::Transports::{self, Delta, DeltaAlone, DeltaOrFleet};
 use super::ValueKind::{Address, Conditions, OutputPath, Properties, Variants};
 use super::commands::{
-    BENCH, CAPACITY, CHECK, CHECKPOINT, CLEAN, COMPARE, CONSUMER, Commands, MAINTAIN, PIPES, PLAN,
-    PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEARCHES, SEND, SERVE, STATS,
-    SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
+    BACKUP, BENCH, CAPACITY, CHECK, CHECKPOINT, CLEAN, COMPARE, CONSUMER, Commands, MAINTAIN,
+    PIPES, PLAN, PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEARCHES, SEND,
+    SERVE, STATS, SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
 };
 use super::values::{
     asserts_cost, compares_cost, includes_delta, is_adaptive, is_any, is_auto,
@@ -467,7 +467,9 @@ fn send_and_receive() -> Vec<Declaration> {
 fn upkeep() -> Vec<Declaration> {
     vec![
         option("watch", General, &[STATS]).summary(&[STATS], "Print the figures every second"),
-        option("to", General, &[SUBSCRIPTION])
+        option("to", General, &[SUBSCRIPTION, BACKUP])
+            .without_variable_in(&[BACKUP])
+            .summary(&[BACKUP], "An empty directory, or s3://BUCKET/PATH")
             .summary(&[SUBSCRIPTION], "earliest, latest, snapshot, version, time"),
         option("compact", General, &[MAINTAIN])
             .summary(&[MAINTAIN], "Merge small data files, for faster queries"),

@@ -15,7 +15,7 @@ struct Page {
 /// The name of a command, and the line that describes it.
 type Summary = (&'static str, &'static str);
 
-const PAGES: [Page; 17] = [
+const PAGES: [Page; 18] = [
     Page {
         command: "bench",
         examples: &[
@@ -112,6 +112,13 @@ const PAGES: [Page; 17] = [
         ],
     },
     Page {
+        command: "backup",
+        examples: &[
+            "s3mq backup --lake-path s3://my-bucket/orders --to backups/monday",
+            "s3mq backup --lake-path s3://my-bucket/orders --to s3://my-backups/monday",
+        ],
+    },
+    Page {
         command: "clean",
         examples: &["s3mq clean --lake-path s3://my-bucket/orders"],
     },
@@ -185,6 +192,7 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
             ),
             ("subscription", "List, move or delete subscriptions"),
             ("maintain", "Delete old messages"),
+            ("backup", "Copy a queue while it is in use"),
             ("clean", "Delete whole queues"),
         ],
     ),

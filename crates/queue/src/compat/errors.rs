@@ -522,6 +522,7 @@ mod tests {
                     error,
                     CoreError::Storage(_)
                         | CoreError::InsideTable { .. }
+                        | CoreError::NotEmpty(_)
                         | CoreError::OtherKey { .. }
                         | CoreError::OtherContent { .. }
                 ),

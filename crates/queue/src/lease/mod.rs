@@ -246,10 +246,16 @@ impl<T: LeaseState> LeaseObject<T> {
             version: object.meta.version.clone(),
         };
         let bytes = object.bytes().await.map_err(|error| self.failed(&error))?;
-        match serde_json::from_slice(&bytes) {
-            Ok(record) => Ok(Some((record, Version { tag, age }))),
-            Err(_) => Err(self.no_record(&bytes)),
-        }
+        Ok(Some((self.parse(&bytes)?, Version { tag, age })))
+    }
+
+    pub(super) fn key(&self) -> &Path {
+        &self.key
+    }
+
+    /// The record in these contents of the object.
+    pub(super) fn parse(&self, bytes: &[u8]) -> Result<Record<T>, CoreError> {
+        serde_json::from_slice(bytes).map_err(|_| self.no_record(bytes))
     }
 
     /// The error for an object that holds these bytes instead of a record.

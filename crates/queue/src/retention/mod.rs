@@ -63,7 +63,6 @@ pub(crate) use self::rounds::RetentionTask;
 use self::table_files::TableFiles;
 use self::vacuum::Vacuum;
 use crate::error::{CoreError, ErrorKind};
-use crate::lease::Lease;
 use crate::log::LONG_LOG;
 use crate::log::damage::refuse_gap;
 use crate::log::lake::Lake;
@@ -72,9 +71,9 @@ use crate::table::checkpoint::{
     CheckpointOptions, make_checkpoint, make_checkpoint_without, requests_for,
 };
 use crate::table::commit::Committer;
-use crate::table::key_forms::MAINTAINER;
 use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::last_round::{LastRound, MaintenanceState};
+use crate::table::maintenance_lease::{is_backup, take_for_round, when_free};
 use crate::table::open::{OpenedTable, open};
 use crate::table::ownership::{IfForeign, check_writable};
 
@@ -142,11 +141,16 @@ pub struct Maintained {
     pub held_back: Vec<SubscriptionBehind>,
 }
 
-/// How long the lease is held without a renewal.
-const LEASE: Duration = Duration::from_secs(30);
-
-/// Does one round of retention on a table that s3mq created.
+/// Does one round of retention on a table that s3mq created. Waits for a running backup.
 pub(crate) fn maintain<'a>(
+    lake: &'a Lake,
+    options: &'a RetentionOptions,
+) -> BoxFuture<'a, Result<Maintained, CoreError>> {
+    Box::pin(when_free(lake, || maintain_now(lake, options)))
+}
+
+/// Like [`maintain`], but fails with [`CoreError::LeaseHeld`] while a backup runs.
+fn maintain_now<'a>(
     lake: &'a Lake,
     options: &'a RetentionOptions,
 ) -> BoxFuture<'a, Result<Maintained, CoreError>> {
@@ -155,13 +159,14 @@ pub(crate) fn maintain<'a>(
         let opened = open(lake).await?;
         check_writable(lake, &opened.protocol, &opened.metadata, IfForeign::Refuse).await?;
 
-        let holder = format!("process {}", std::process::id());
-        let lease = Lease::take(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
-        let Some(lease) = lake.store().unless_full(lease).await else {
+        let Some(lease) = lake.store().unless_full(take_for_round(lake)).await else {
             return make_room_and_fail(lake, &opened, options).await;
         };
         let lease = match lease {
-            Ok(lease) => lease.released_on_drop(),
+            Ok(lease) => lease,
+            Err(CoreError::LeaseHeld { key, holder }) if is_backup(&holder) => {
+                return Err(CoreError::LeaseHeld { key, holder });
+            }
             Err(CoreError::LeaseHeld { holder, .. }) => {
                 let problem = format!("{holder} is already maintaining it");
                 return Err(lake.cannot("maintain", problem));

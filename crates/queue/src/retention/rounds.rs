@@ -6,7 +6,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::{RetentionOptions, maintain};
+use super::{RetentionOptions, maintain_now};
+use crate::error::CoreError;
 use crate::lease::leases_released;
 use crate::log::lake::Lake;
 use crate::produce::patience::CloseDeadline;
@@ -148,7 +149,7 @@ async fn since_last_round(lake: &Lake) -> Option<Duration> {
 /// does the work that is left.
 async fn run_round(lake: &Lake, options: &RetentionOptions, interval: Duration) -> Duration {
     let began = Instant::now();
-    match maintain(lake, options).await {
+    match maintain_now(lake, options).await {
         Ok(maintained) => {
             for behind in maintained.held_back {
                 tracing::warn!(
@@ -158,6 +159,8 @@ async fn run_round(lake: &Lake, options: &RetentionOptions, interval: Duration) 
                 );
             }
         }
+        // Waiting for the backup here would hold up the producer's closing.
+        Err(CoreError::LeaseHeld { .. }) => return MIN_PAUSE,
         Err(error) => tracing::warn!("a round of retention failed: {error}"),
     }
     pause(options, interval, began.elapsed())

@@ -27,7 +27,7 @@ use crate::storage::StoreError;
 
 /// The reserved member id under which a subscription is registered. The coordinators of earlier
 /// releases delete the registration.
-const REGISTRATION: Uuid = Uuid::nil();
+pub(super) const REGISTRATION: Uuid = Uuid::nil();
 /// The member id of the change marker.
 const CHANGE_MARKER: Uuid = Uuid::max();
 

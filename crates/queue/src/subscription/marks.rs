@@ -25,7 +25,7 @@ const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
 
 /// Lists the subscriptions until the listings agree. Returns each name, and whether that
 /// subscription is registered.
-async fn all_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
+pub(super) async fn all_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
     let mut names = listed_names(lake).await?;
     let mut agreeing = 0;
     while agreeing < AGREEING_LISTINGS {

@@ -43,6 +43,7 @@ mod cursor;
 mod dead_letters;
 mod delivery;
 mod directory;
+mod export;
 mod known_commit;
 mod log_fit;
 mod manage;
@@ -66,6 +67,7 @@ pub(crate) use consumer::{
 pub(crate) use cursor::FailureKind;
 pub use delivery::{CloseReason, Delivery};
 pub(crate) use directory::list_subscriptions;
+pub(crate) use export::{StoredObject, export_subscriptions};
 pub(crate) use manage::{delete_subscription, seek_position, seek_snapshot, seek_subscription};
 pub(super) use marks::{SubscriptionProgress, confirmed_subscriptions, listed_subscriptions};
 pub use messages::Messages;

@@ -10,7 +10,7 @@ use crate::storage::PREFLIGHT;
 
 /// The object that marks a directory as made by s3mq (`marker`).
 pub(crate) const MARKER: &str = "_s3mq/marker.json";
-/// The lease of the process that maintains the table (`retention`).
+/// The lease of the process that maintains the table or backs it up (`maintenance_lease`).
 pub(crate) const MAINTAINER: &str = "_s3mq/maintainer.json";
 pub(super) const BENCH_LOCK: &str = ".s3mq-bench.lock";
 
@@ -54,6 +54,11 @@ pub(super) fn form_of(key: &str) -> Form<'_> {
     } else {
         Form::Foreign
     }
+}
+
+/// Whether a key has none of the forms that s3mq writes.
+pub(crate) fn is_foreign(key: &str) -> bool {
+    form_of(key) == Form::Foreign
 }
 
 /// Splits a path into its directory, which may be empty, and its last segment.

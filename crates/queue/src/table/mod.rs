@@ -30,6 +30,7 @@ pub(crate) mod key_forms;
 pub(crate) mod last_checkpoint;
 pub(crate) mod last_round;
 pub(crate) mod live_files;
+pub(crate) mod maintenance_lease;
 pub(crate) mod marker;
 pub(crate) mod nesting;
 pub(crate) mod objects;

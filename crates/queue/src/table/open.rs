@@ -108,6 +108,10 @@ async fn open_unboxed(lake: &Lake) -> Result<OpenedTable, CoreError> {
         metadata,
         snapshot,
     } = latest?;
+    if protocol.is_of_unfinished_backup() {
+        let problem = "it is an unfinished backup; delete it, and run the backup again";
+        return Err(lake.cannot("open", problem.to_owned()));
+    }
     lake.found_table(&metadata.id, creator_of(&metadata), version)?;
     lake.found_metadata(version, &metadata);
     Ok(OpenedTable {

@@ -14,7 +14,7 @@ const LAYERS: &[&[&str]] = &[
     &["table"],
     &["produce", "consume"],
     &["subscription"],
-    &["retention"],
+    &["retention", "backup"],
     &["queue"],
     &["lib", "compat", "fixtures", "fuzz", "simulation"],
 ];
@@ -28,6 +28,7 @@ const SUBSCRIPTION: &[&[&str]] = &[
     &["ownership", "binding"],
     &["dead_letters"],
     &["consumer", "manage", "marks", "stats"],
+    &["export"],
 ];
 
 /// Names of `compat` that can be reached without importing it.

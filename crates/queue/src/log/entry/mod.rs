@@ -22,6 +22,9 @@ use crate::data::stamps::ProducerStamps;
 /// The program and version that our commits and tables name as their creator.
 pub(crate) const ENGINE_INFO: &str = concat!("s3mq/", env!("CARGO_PKG_VERSION"));
 
+/// The table feature that a backup demands until it is complete. No client supports it.
+pub(crate) const UNFINISHED_BACKUP: &str = "unfinishedBackup";
+
 /// The writer of a batch: a producer and its current epoch. A restarted producer has a new epoch.
 #[derive(
     Clone,
@@ -232,6 +235,11 @@ impl Protocol {
             &self.writer_features,
             feature,
         )
+    }
+
+    pub(crate) fn is_of_unfinished_backup(&self) -> bool {
+        let mut features = self.reader_features.iter().flatten();
+        features.any(|feature| feature == UNFINISHED_BACKUP)
     }
 
     /// Whether readers have to honour `delta.columnMapping.mode`.

@@ -22,6 +22,7 @@ pub use self::stores::{
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::preflight::SharedPreflight;
 pub use super::producer::PacedProducer;
+pub use crate::backup::{BackupDestination, BackupProgress, CopiedTable};
 pub use crate::consume::options::ConsumerOptions as ConsumerSettings;
 pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;

@@ -3,6 +3,7 @@
 
 use futures::future::BoxFuture;
 
+use crate::backup::{BackupDestination, CopiedTable, Report, back_up};
 use crate::consume::start_at::{ResolvedStart, StartAt};
 use crate::error::Foreign;
 use crate::lease::Lease;
@@ -105,6 +106,15 @@ impl Queue {
 
     pub async fn maintain(&self, options: &RetentionOptions) -> Result<Maintained, Error> {
         Ok(retention::maintain(&self.lake, options).await?)
+    }
+
+    /// Copies this queue and its dead-letter queue, while they are in use.
+    pub fn back_up<'a>(
+        &'a self,
+        destination: BackupDestination,
+        report: Report<'a>,
+    ) -> BoxFuture<'a, Result<Vec<CopiedTable>, Error>> {
+        Box::pin(async move { Ok(back_up(&self.lake, destination, report).await?) })
     }
 
     /// Whether the path has a table that s3mq has created, which it does only where nothing else is.
