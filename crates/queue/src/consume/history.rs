@@ -19,6 +19,7 @@ use crate::log::entries::Entries;
 use crate::log::entry::EndOfStream;
 use crate::log::lake::Lake;
 use crate::table::access::is_created_by_s3mq;
+use crate::table::deletions::last_deletion;
 use crate::table::live_files::{Survey, survey, timed_live_files};
 use crate::table::open::OpenedTable;
 
@@ -26,8 +27,6 @@ const HEADS_AT_ONCE: usize = 32;
 /// The most versions that `is_first_file_gone` reads. If a later version has lost a file, the
 /// consumer reports the loss when it gets there.
 const MAX_LOOKED_AT: usize = 32;
-/// The most entries that `has_recent_deletion` reads.
-const MAX_STEPS_BACK: usize = 8;
 /// Retention doesn't compact larger files.
 const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 
@@ -92,6 +91,8 @@ impl LogHistory {
         table: &OpenedTable,
         options: &ConsumerOptions,
     ) -> Result<Option<Self>, CoreError> {
+        // A subscription that has begun goes on whatever was deleted since.
+        let avoids_deleted_rows = !options.ignore_removes && options.resumed_order.is_none();
         let is_ours = is_created_by_s3mq(&table.metadata);
         // Retention deletes an entry only when its messages have expired. Other clients clean the
         // log and keep the rows.
@@ -101,13 +102,16 @@ impl LogHistory {
         // Avoid reading the whole log of a queue, which is long. Our retention keeps the files of
         // all remaining entries, so a replay works unless another client has changed the table.
         if is_ours && has_all_unexpired {
-            let deletion_search = has_recent_deletion(lake, oldest, table);
-            let (files, has_deletion) = future::join(survey(lake, table), deletion_search).await;
+            let search = last_deletion(lake, oldest, table);
+            let (files, deletion) = future::join(survey(lake, table), search).await;
             let files = files?;
             // A failed request is ignored here. The replay will run into the same failure, and can
             // report which messages weren't delivered.
+            let has_deletion =
+                files.has_foreign_removal || deletion.is_ok_and(|version| version > Some(oldest));
+            let needs_history = files.has_foreign || (has_deletion && avoids_deleted_rows);
             let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
-            if !files.has_foreign && !has_deletion && !is_vacuumed.await.unwrap_or(false) {
+            if !needs_history && !is_vacuumed.await.unwrap_or(false) {
                 return Ok(None);
             }
         }
@@ -127,44 +131,13 @@ impl LogHistory {
             .map(|path| is_gone(lake, path))
             .buffered(HEADS_AT_ONCE)
             .try_any(future::ready);
-        let hides_deleted_rows = history.has_removed_rows && !options.ignore_removes;
+        let would_replay_deleted_rows = history.has_removed_rows && avoids_deleted_rows;
         let needs_snapshot = history.is_cut
             || history.has_deletion_vectors
-            || hides_deleted_rows
+            || would_replay_deleted_rows
             || is_vacuumed.await?;
         Ok(needs_snapshot.then_some(history))
     }
-}
-
-/// Whether another client has removed rows since retention last removed a file.
-///
-/// A survey misses the deletion of whole files once checkpoints have dropped their `remove` actions,
-/// which takes a week by default. Each step of this search skips a run of plain appends, so it
-/// reaches the start of a queue without retention at once.
-async fn has_recent_deletion(lake: &Lake, oldest: u64, table: &OpenedTable) -> bool {
-    let mut appends_since = table.appends_since;
-    for _ in 0..MAX_STEPS_BACK {
-        // Version 0 removes nothing.
-        if appends_since <= oldest.max(1) {
-            break;
-        }
-        let version = appends_since - 1;
-        // A failed request is left to the replay, which can report what wasn't delivered.
-        let read = lake.read_backlog_entry(version).await;
-        let Ok(Some(entry)) = read.and_then(|read| read.parse()) else {
-            break;
-        };
-        if !entry.removes.is_empty() {
-            return entry.removes_rows;
-        }
-        appends_since = match entry.appends_since {
-            Some(since) => since.min(version),
-            None if entry.is_foreign => version,
-            // A preload and releases before 0.1.8 leave no hint, and single steps wouldn't get far.
-            None => break,
-        };
-    }
-    false
 }
 
 /// Whether another client's VACUUM has deleted a file that a replay needs. Two files are checked:

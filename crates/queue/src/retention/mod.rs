@@ -71,6 +71,7 @@ use crate::table::checkpoint::{
     CheckpointOptions, make_checkpoint, make_checkpoint_without, requests_for,
 };
 use crate::table::commit::Committer;
+use crate::table::deletions::last_deletion;
 use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::last_round::{LastRound, MaintenanceState};
 use crate::table::maintenance_lease::{is_backup, take_for_round, when_free};
@@ -241,6 +242,9 @@ async fn round(
     let cutoffs = Cutoffs::for_round(lake, &opened, options, now_ms).await?;
     let plan = RoundPlan::new(lake, opened.version, &selected.live, &cutoffs, options).await?;
     let mut committer = Committer::for_maintenance(lake, &opened);
+    if options.compact || !plan.expired.is_empty() {
+        committer.last_deletion = last_deletion(lake, 0, &opened).await?;
+    }
     expire(
         lake,
         &mut committer,

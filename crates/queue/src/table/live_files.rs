@@ -218,8 +218,10 @@ fn read_files(
 /// A summary of the kinds of data files in a table.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
-    /// Whether another client wrote or removed a file, or gave a file a deletion vector.
+    /// Whether another client wrote a file, or gave a file a deletion vector.
     pub has_foreign: bool,
+    /// Whether another client has removed a file.
+    pub has_foreign_removal: bool,
     /// Whether any file isn't a producer's batch.
     pub has_compacted: bool,
 }
@@ -280,7 +282,7 @@ impl Survey {
     /// Notes whether another client has removed a file. Our own removals have a tag.
     fn note_removes(&mut self, actions: &RecordBatch) {
         if let Some(removes) = ActionColumn::find(actions, "remove") {
-            self.has_foreign |= removes
+            self.has_foreign_removal |= removes
                 .rows()
                 .any(|row| removes.stored_by_ms(row).is_none());
         }

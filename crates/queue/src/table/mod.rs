@@ -24,6 +24,7 @@ pub(crate) mod clean;
 pub(crate) mod commit;
 pub(crate) mod create;
 pub(crate) mod deletion_vectors;
+pub(crate) mod deletions;
 pub(crate) mod earlier_ids;
 pub(crate) mod identity;
 pub(crate) mod key_forms;

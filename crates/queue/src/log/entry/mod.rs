@@ -177,6 +177,8 @@ pub(crate) struct Entry {
     /// The entry's writer knew that the versions from this one on, up to its own, are
     /// [plain appends](Entry::is_plain_append_to). Its own version isn't included.
     pub appends_since: Option<u64>,
+    /// In a commit of retention, the last version in which another client has deleted rows.
+    pub last_deletion: Option<u64>,
     pub writer: Option<Writer>,
     pub commit_sent_us: Option<i64>,
     /// When the entry was committed, in Unix milliseconds of its writer's clock.

@@ -103,6 +103,8 @@ struct CommitInfoLine {
     table_id: Option<String>,
     #[serde(rename = "s3mq.appendsSince")]
     appends_since: Option<u64>,
+    #[serde(rename = "s3mq.lastDeletion")]
+    last_deletion: Option<u64>,
     #[serde(rename = "s3mq.writer")]
     writer: Option<Writer>,
     #[serde(rename = "s3mq.commitSentUs")]
@@ -189,6 +191,7 @@ impl Entry {
         self.is_foreign = self.commit_id.is_none();
         self.table_id = self.table_id.take().or(info.table_id);
         self.appends_since = self.appends_since.or(info.appends_since);
+        self.last_deletion = self.last_deletion.or(info.last_deletion);
         self.writer = self.writer.or(info.writer);
         self.commit_sent_us = self.commit_sent_us.or(info.commit_sent_us);
         let committed_ms = info

@@ -264,12 +264,13 @@ pub(crate) fn commit_of_metadata(
     lines
 }
 
-/// Adds the table's id, [`Entry::appends_since`](super::Entry::appends_since) and the writer to a
-/// commit that this module built. All such commits begin with their `commitInfo`.
+/// Adds the table's id, the writer and the hints of [`Entry`](super::Entry) to a commit that this
+/// module built. All such commits begin with their `commitInfo`.
 pub(crate) fn with_table_info(
     entry: Bytes,
     table_id: Option<&str>,
     appends_since: u64,
+    last_deletion: Option<u64>,
     writer: Writer,
 ) -> Bytes {
     const START: &str = r#"{"commitInfo":{"#;
@@ -280,9 +281,12 @@ pub(crate) fn with_table_info(
         return entry;
     };
     let id = json!(id);
-    let table = format!(r#"{START}"{TABLE_ID}":{id},"s3mq.appendsSince":{appends_since},"#);
-    let writer = format!(r#""s3mq.writer":{},"#, json!(writer));
-    [table.as_bytes(), writer.as_bytes(), rest].concat().into()
+    let mut start = format!(r#"{START}"{TABLE_ID}":{id},"s3mq.appendsSince":{appends_since},"#);
+    if let Some(version) = last_deletion {
+        start += &format!(r#""s3mq.lastDeletion":{version},"#);
+    }
+    start += &format!(r#""s3mq.writer":{},"#, json!(writer));
+    [start.as_bytes(), rest].concat().into()
 }
 
 fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {

@@ -193,7 +193,13 @@ impl Committer {
             last_append: None,
         });
         let table_id = self.lake.table_id();
-        let entry = with_table_info(proposal.entry(), table_id, self.appends_since, writer);
+        let entry = with_table_info(
+            proposal.entry(),
+            table_id,
+            self.appends_since,
+            self.last_deletion,
+            writer,
+        );
 
         let began = BootInstant::now();
         let (written, puts_sent) = self

@@ -99,6 +99,8 @@ pub(crate) struct Committer {
     last_own_entry: Bytes,
     /// What our next entry says of us; `None` before our first commit.
     writer: Option<Writer>,
+    /// What our entries pass on as [`Entry::last_deletion`].
+    pub last_deletion: Option<u64>,
     /// How long one version is tried, not counting outages of the store.
     timeout: Duration,
     /// A moving average of how many versions other writers commit between two of our commits.
@@ -145,6 +147,7 @@ impl Committer {
             identity_check: IdentityCheck::new(tip, tip_seen),
             last_own_entry: Bytes::new(),
             writer: None,
+            last_deletion: None,
             timeout,
             mean_rival_versions: 0.0,
             rival_versions: 0,

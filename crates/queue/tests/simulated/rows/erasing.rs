@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use s3mq_queue::StartAt;
+use s3mq_queue::{RetentionOptions, StartAt};
 
 use super::*;
+use crate::support::{data_files, entry, put};
 
 #[s3mq_testkit::test]
 async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() {
@@ -133,4 +134,35 @@ async fn a_new_consumer_does_not_get_deleted_rows() {
             assert!(lines(&first_file).contains(&order(1).as_str()));
         }
     }
+}
+
+#[s3mq_testkit::test]
+async fn a_deleted_file_stays_hidden_after_checkpoints_have_forgotten_it() {
+    const DAY: Duration = Duration::from_secs(86_400);
+    let store = &TestStore::embedded().await;
+    let queue = new_queue(store, "erased");
+    let send = async |text: &str| {
+        let producer = queue.producer().open().await.unwrap();
+        producer.send(text).await.unwrap();
+        producer.close().await.unwrap();
+    };
+    send("erased").await;
+    let erased = data_files(store, &queue).await.remove(0);
+    let remove = json!({ "path": erased.filename(), "dataChange": true, "deletionTimestamp": 0 });
+    let deletion = format!(
+        "{}\n{}",
+        json!({ "commitInfo": {} }),
+        json!({ "remove": remove })
+    );
+    put(store, &entry(&queue, 3), &deletion).await;
+    send("a").await;
+    send("b").await;
+
+    let mut options = RetentionOptions::new(30 * DAY);
+    options.compact = true;
+    options.files_a_commit = 2;
+    assert_eq!(queue.maintain(&options).await.unwrap().compacted_files, 2);
+
+    let mut consumer = queue.consumer().open().await.unwrap();
+    assert_eq!(lines(&next_batch(&mut consumer).await), ["a", "b"]);
 }
