@@ -7,7 +7,7 @@
 # from which an upgrade is tried; without it, the last release is built.
 set -euo pipefail
 
-LAST_RELEASE=e4d9ef5f
+LAST_RELEASE=64fdaa76
 STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 
 all_steps() {
