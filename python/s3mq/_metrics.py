@@ -28,6 +28,7 @@ class ProducerMetrics:
     pending: int
     failed: int
     store: StoreMetrics
+    group_commit: bool
 
 
 @dataclass(frozen=True)

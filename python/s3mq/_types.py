@@ -52,8 +52,8 @@ class ProducerOptions(TypedDict, total=False):
 
     commit_interval: how often a batch is committed (default: 1 s). With 0 (the bench's `auto`), each batch is committed
         as soon as the previous commit is done.
-    group_commit: share commits with the table's other producers that set this option and the same interval (default:
-        False).
+    group_commit: share commits with the table's other producers that have the same interval (default: only while this
+        producer and enough others send in nearly every interval).
     continue_after_outage: fail only the messages that have waited for `stall_timeout`, and send later ones once the
         store is back (default: False). A failed message may still be committed, but never twice, and never after a
         later one.

@@ -38,6 +38,7 @@ pub(crate) fn producer<'py>(
         metrics.pending,
         metrics.failed,
         store(py, &metrics.store)?,
+        metrics.group_commit,
     );
     class(py, "ProducerMetrics")?.call1(fields)
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDateTime, PyDelta, PyDict, PyInt, PyString, PyTuple};
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::{
-    ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, RetentionOptions, Schema, StartAt,
-    SubscriptionBuilder,
+    ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, Schema, StartAt, SubscriptionBuilder,
 };
 use serde::de::{DeserializeOwned, IntoDeserializer};
 use tokio::time::Instant;

@@ -8,7 +8,7 @@
 //! comparable to the microsecond on one host.
 //!
 //! An anchor is useless on another host, whose monotonic clock has a different origin.
-//! [`Anchor::is_of_this_boot`] detects that case, and each role then takes a new anchor.
+//! [`Anchor::is_of_this_boot`] detects that case.
 
 // The one place that may read the raw clocks; clippy.toml bans them elsewhere.
 #![allow(clippy::disallowed_methods)]
@@ -125,7 +125,7 @@ impl Reading {
 
 /// A wall-clock reading and a monotonic one taken together, and the boot they belong to.
 ///
-/// An anchor's text form, `WALL_US:MONOTONIC_NS:BOOT_ID`, is what `--clock-anchor` takes.
+/// An anchor's text form, `WALL_US:MONOTONIC_NS:BOOT_ID`, passes it to other processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anchor {
     wall_us: i64,

@@ -40,7 +40,7 @@ pub enum ErrorKind {
     NotFound,
     /// Another consumer has the subscription.
     InUse,
-    /// Another consumer has taken over. Open the subscription again.
+    /// Another consumer or transactional producer has taken over. Open yours again.
     TakenOver,
     /// Committed messages are lost, and were skipped. The consumer goes on with the next call.
     Lost,
@@ -54,8 +54,8 @@ pub enum ErrorKind {
     Other,
 }
 
-/// The crate's internal error, with all details. Its text is one line. The `Queue` API and `compat`
-/// derive their errors from this type. `compat` documents the variants that were released.
+/// The crate's internal error, with all details. Its text is one line. The public `Error` is
+/// derived from this type.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CoreError {
     #[error(transparent)]
@@ -153,7 +153,8 @@ pub(crate) enum CoreError {
     )]
     MadeAnew { place: String, known: u64 },
     #[error(
-        "another writer has set the version of the application `{app_id}` in {place} meanwhile"
+        "another producer has set `{app_id}` in {place}, or the log was cleaned since it was read; \
+         open the producer again"
     )]
     TxnConflict { place: String, app_id: String },
     #[error(
@@ -226,14 +227,6 @@ pub(crate) enum CoreError {
         name: SubscriptionName,
         existing: &'static str,
     },
-    #[error(
-        "the subscription `{name}` is {subscription_type}: acknowledge its messages \
-         individually, not cumulatively"
-    )]
-    NotCumulative {
-        name: SubscriptionName,
-        subscription_type: SubscriptionType,
-    },
     #[error("there is no subscription `{name}` of {place}")]
     Missing {
         name: SubscriptionName,
@@ -273,7 +266,7 @@ impl NoRecord {
 pub enum Obstacle {
     /// The table was created without this column.
     MissingColumn(OptionalColumn),
-    /// The table is append-only; see [`crate::RetentionOptions::clear_append_only`].
+    /// The table is append-only; see [`crate::command::RetentionOptions::clear_append_only`].
     AppendOnly,
     /// Another process holds the lock of the prefix.
     LockHeld,
@@ -341,8 +334,7 @@ impl CoreError {
             | Self::NotEmpty(_)
             | Self::OtherType { .. }
             | Self::OtherKey { .. }
-            | Self::OtherContent { .. }
-            | Self::NotCumulative { .. } => ErrorKind::Invalid,
+            | Self::OtherContent { .. } => ErrorKind::Invalid,
             Self::Storage(_) | Self::LeaseStore { .. } if self.cause() == Cause::Credentials => {
                 ErrorKind::Credentials
             }
@@ -359,7 +351,7 @@ impl CoreError {
             | Self::RowsRemoved { .. } => ErrorKind::Unsupported,
             Self::NoTable(_) | Self::Missing { .. } => ErrorKind::NotFound,
             Self::Held { .. } | Self::LeaseHeld { .. } => ErrorKind::InUse,
-            Self::Superseded { .. } => ErrorKind::TakenOver,
+            Self::Superseded { .. } | Self::TxnConflict { .. } => ErrorKind::TakenOver,
             Self::Gap { .. }
             | Self::CleanedAway { .. }
             | Self::Unreadable { .. }

@@ -159,10 +159,6 @@ fn lease_and_subscription_errors(subscription: &SubscriptionName) -> Vec<CoreErr
             name: name(),
             existing: SubscriptionType::Shared,
         },
-        NotCumulative {
-            name: name(),
-            subscription_type: SubscriptionType::Shared,
-        },
         Missing {
             name: name(),
             place: place(),
@@ -184,4 +180,14 @@ fn variant_name(error: &CoreError) -> String {
         .chars()
         .take_while(char::is_ascii_alphabetic)
         .collect()
+}
+
+/// Takes the lease at `key`, for the tests of leases on real stores.
+pub async fn take_lease(
+    store: &crate::storage::Store,
+    key: object_store::path::Path,
+    holder: &str,
+    duration: std::time::Duration,
+) -> Result<crate::lease::Lease, crate::Error> {
+    Ok(crate::lease::Lease::take(store, key, holder, duration).await?)
 }

@@ -75,6 +75,9 @@ pub trait Child: Send {
     /// Sends SIGTERM.
     fn terminate(&self);
 
+    /// Sends SIGCONT. A simulated process needs none.
+    fn resume(&self) {}
+
     /// Sends SIGKILL.
     fn kill(&mut self);
 

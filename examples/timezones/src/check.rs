@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::Path;
 
-use s3mq_queue::{Consumer, ConsumerOptions, Received};
+use s3mq_queue::Queue;
 
 use super::{AnyError, Args};
 use crate::columns::{OF_SOURCE, strings};
 use crate::event::Source;
 use crate::stages::Summary;
-use crate::tables::{PRODUCER_TXNS, REJECTED, Tables, TransactionalTable};
+use crate::tables::{self, PRODUCER_TXNS, REJECTED, StoreOptions};
 
 /// How often each event appears in the output, and how many output rows match no event that was
 /// sent.
@@ -28,16 +28,17 @@ struct SourceCounts {
 
 impl Seen {
     /// Reads how many events each source has sent, and gives each event a count of 0.
-    async fn new(tables: &Tables) -> Result<Self, AnyError> {
+    async fn new(args: &Args, store: StoreOptions<'_>) -> Result<Self, AnyError> {
         let mut seen = Self {
             sources: Vec::new(),
             unknown: 0,
         };
         for source in Source::ALL {
-            let table =
-                TransactionalTable::open(&tables.of_source(source)?, OF_SOURCE, PRODUCER_TXNS)
-                    .await?;
-            let [events, _] = table.txns.unwrap_or_default();
+            let queue = tables::open(args, store, source.name()).await?;
+            let producer = tables::writer(&queue, OF_SOURCE, PRODUCER_TXNS)?
+                .open()
+                .await?;
+            let [events, _] = tables::saved(&producer, PRODUCER_TXNS)?;
             seen.sources.push(SourceCounts {
                 source,
                 occurrences: vec![0; events as usize],
@@ -48,14 +49,10 @@ impl Seen {
     }
 
     /// Counts the events in the table of rejected events.
-    async fn count_rejected(&mut self, tables: &Tables) -> Result<(), AnyError> {
-        let mut rejected =
-            Consumer::open(&tables.table(REJECTED)?, ConsumerOptions::default()).await?;
-        rejected.ask();
-        while let Some(received) = rejected.next_or_nothing().await? {
-            let Received::Batch(batch) = received else {
-                continue;
-            };
+    async fn count_rejected(&mut self, queue: &Queue) -> Result<(), AnyError> {
+        let mut rejected = queue.consumer().open().await?;
+        rejected.end_at_latest().await?;
+        while let Some(batch) = tables::next(&mut rejected).await? {
             for message in &strings(&batch, "message")? {
                 match self.count(message.unwrap_or_default()) {
                     Some(counts) => counts.rejected += 1,
@@ -97,12 +94,13 @@ impl Seen {
 /// Prints a report, and returns whether each event that was sent appears exactly once, in either
 /// the output file or the table of rejected events.
 pub(crate) async fn run(
-    tables: &Tables,
     args: &Args,
+    store: StoreOptions<'_>,
     stages: &[Summary],
 ) -> Result<bool, AnyError> {
-    let mut seen = Seen::new(tables).await?;
-    seen.count_rejected(tables).await?;
+    let mut seen = Seen::new(args, store).await?;
+    let rejected = tables::open(args, store, REJECTED).await?;
+    seen.count_rejected(&rejected).await?;
     let rows = seen.count_output(&args.output)?;
 
     let occurrences = || seen.sources.iter().flat_map(|counts| &counts.occurrences);

@@ -1,6 +1,6 @@
 //! The columns of the tables, and reading them from a batch.
 
-use s3mq_queue::ReceivedBatch;
+use s3mq_queue::MessageBatch;
 use s3mq_queue::arrow_array::{Array, Int64Array, StringArray};
 use s3mq_queue::arrow_schema::DataType::{self, Int64, Utf8};
 
@@ -24,26 +24,23 @@ pub(crate) const OF_REJECTED: Columns = &[
 ];
 
 /// A column of type `string`.
-pub(crate) fn strings(batch: &ReceivedBatch, name: &str) -> Result<StringArray, AnyError> {
+pub(crate) fn strings(batch: &MessageBatch, name: &str) -> Result<StringArray, AnyError> {
     column(batch, name, "string")
 }
 
 /// A column of type `long`.
-pub(crate) fn longs(batch: &ReceivedBatch, name: &str) -> Result<Int64Array, AnyError> {
+pub(crate) fn longs(batch: &MessageBatch, name: &str) -> Result<Int64Array, AnyError> {
     column(batch, name, "long")
 }
 
 fn column<T: Array + Clone + 'static>(
-    batch: &ReceivedBatch,
+    batch: &MessageBatch,
     name: &str,
     kind: &str,
 ) -> Result<T, AnyError> {
-    let rows = batch.part(0..batch.len()).record_batch().ok_or_else(|| {
-        format!(
-            "a table has bytes instead of rows, like those of this example's earlier versions; \
-             {START_ANEW}"
-        )
-    })?;
+    let rows = batch
+        .rows()
+        .ok_or_else(|| format!("a table has bytes instead of rows; {START_ANEW}"))?;
     let column = rows
         .column_by_name(name)
         .and_then(|column| column.as_any().downcast_ref().cloned());

@@ -17,7 +17,6 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
-use s3mq_queue::storage::Prefix;
 use tokio_util::sync::CancellationToken;
 
 use event::Source;
@@ -47,7 +46,7 @@ struct Args {
 
     /// Where the tables are in the bucket
     #[arg(long, value_name = "PATH", default_value = "timezones")]
-    lake_path: Prefix,
+    lake_path: String,
 
     /// Use a server of its own, and keep its data in this directory
     #[arg(long, value_name = "DIRECTORY")]

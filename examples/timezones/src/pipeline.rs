@@ -1,9 +1,10 @@
 //! Follows the tables of both sources, and writes their events to one table, converted to UTC and
 //! sorted by time.
 
+use std::iter::zip;
 use std::time::Duration;
 
-use s3mq_queue::{Batch, Consumer, Lease, LeaseError, Received, ReceivedBatch, Start};
+use s3mq_queue::{MessageBatch, Queue, QueueConsumer, StartAt, TransactionalProducer};
 use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
@@ -12,8 +13,8 @@ use super::{AnyError, Args};
 use crate::columns::{OF_REJECTED, OF_UTC, strings};
 use crate::event::{Event, Source, to_utc};
 use crate::merge::{Checkpoint, InputCheckpoint, Merge, Offset};
-use crate::stages::{Stage, now_us};
-use crate::tables::{REJECTED, Tables, TransactionalTable, UTC, Variables, resume};
+use crate::stages::{Stage, commit_us, now_us};
+use crate::tables::{self, REJECTED, UTC, numeric_id};
 
 /// The Delta transaction identifiers under which the output table stores the merge's checkpoint,
 /// one for each field.
@@ -34,6 +35,9 @@ const CHECKED_UNTIL: [&str; 4] = [
     "timezones/paris/version",
     "timezones/paris/message",
 ];
+/// The transaction identifiers with the id of each source's table, so that a replaced table is
+/// detected.
+const SOURCE_TABLES: [&str; 2] = ["timezones/first-table", "timezones/second-table"];
 
 /// The maximum number of events in one commit.
 const MAX_EVENTS: usize = 200_000;
@@ -42,107 +46,86 @@ const LEASE: Duration = Duration::from_secs(3);
 
 /// Runs until it is told to stop and has emitted all events that the tables have.
 pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
-    let tables = Tables::connect(args, &Variables::new()).await?;
-    // The lease is only an optimization. Without it, the commits of two pipelines would conflict,
-    // but each event would still be emitted once.
-    let lease = lease(&tables, args).await?;
-    let ended = tokio::select! {
-        ended = async { Pipeline::open(&tables, args).await?.run(args, stop).await } => ended,
-        holder = lease.superseded() => Err(format!("{holder} has taken over").into()),
-    };
-    lease.release().await;
-    ended
-}
-
-/// Acquires the pipeline's lease, and waits for as long as another process holds it.
-async fn lease(tables: &Tables, args: &Args) -> Result<Lease, LeaseError> {
-    // The lease is kept outside the tables' directories, since `s3mq clean` would leave it behind
-    // there.
-    let key = args.lake_path.join("pipeline.json");
-    let holder = format!("process {}", std::process::id());
-    loop {
-        match Lease::acquire(&tables.store, key.clone(), &holder, LEASE).await {
-            Err(LeaseError::Held { .. }) => {}
-            acquired => return acquired,
-        }
-    }
+    Pipeline::open(args).await?.run(args, stop).await
 }
 
 struct Pipeline {
     inputs: [Input; 2],
     merge: Merge,
-    output: TransactionalTable<7>,
-    rejected: TransactionalTable<4>,
+    output: TransactionalProducer,
+    rejected: TransactionalProducer,
     /// For each source, the offset up to which rejected events have been committed to `rejected`.
     checked_until: [Offset; 2],
-    /// Rejected events that aren't committed yet.
-    to_reject: Batch,
     reading: Stage,
     merging: Stage,
 }
 
 struct Input {
-    consumer: Consumer,
+    queue: Queue,
+    consumer: QueueConsumer,
+    /// Where the messages that haven't arrived yet begin.
+    unread: StartAt,
     /// When the input's last message arrived.
     last_received: Instant,
-    /// Whether [`Consumer::ask`] has been called since the last message arrived.
-    is_asked: bool,
+    /// Whether the store has confirmed since then that the table has no further messages.
+    is_idle: bool,
+    /// Whether the pipeline is shutting down, and has read all of this input.
+    has_ended: bool,
 }
 
 impl Input {
-    fn new(consumer: Consumer) -> Self {
-        Self {
-            consumer,
-            last_received: Instant::now(),
-            is_asked: false,
+    /// Whether no message has come for `timeout`, and the table has no further messages. Silence
+    /// may also be an outage, so a second consumer asks the store.
+    async fn check_idle(&mut self, timeout: Duration) -> Result<bool, AnyError> {
+        let is_quiet = self.last_received.elapsed() > timeout;
+        if !self.is_idle && is_quiet && self.consumer.metrics().lag.is_zero() {
+            let mut second = self.queue.consumer().start(self.unread).open().await?;
+            second.end_at_latest().await?;
+            self.is_idle = tables::next(&mut second).await?.is_none();
         }
-    }
-
-    /// If no message has come for `idle_timeout`, asks the consumer to report when it has caught up
-    /// with the table. Asks only once for each quiet period.
-    fn ask_if_quiet(&mut self, idle_timeout: Duration) {
-        if !self.is_asked && self.last_received.elapsed() > idle_timeout {
-            self.is_asked = true;
-            self.consumer.ask();
-        }
+        Ok(self.is_idle)
     }
 }
-
-/// Where an input is read from after a start or a restart.
-fn start_of(checkpoint: Option<Checkpoint>, input: usize) -> Start {
-    match checkpoint {
-        Some(checkpoint) => Start::Version(checkpoint.inputs[input].replay_from),
-        None => Start::Earliest,
-    }
-}
-
-/// During shutdown, an input is drained once its consumer has reported "nothing more" this many
-/// times. One report isn't enough, since it may answer an `ask` from before the shutdown.
-const REPORTS_TO_DRAIN: u32 = 2;
 
 impl Pipeline {
-    async fn open(tables: &Tables, args: &Args) -> Result<Self, AnyError> {
-        let mut output = TransactionalTable::open(&tables.table(UTC)?, OF_UTC, CHECKPOINT).await?;
-        let mut rejected =
-            TransactionalTable::open(&tables.table(REJECTED)?, OF_REJECTED, CHECKED_UNTIL).await?;
-        let sources = [
-            tables.of_source(Source::ALL[0])?,
-            tables.of_source(Source::ALL[1])?,
-        ];
-        let saved_in_output = output.track_sources(&sources).await?;
-        let saved_in_rejected = rejected.track_sources(&sources).await?;
-        let checkpoint = output.txns.map(checkpoint_of);
+    /// Waits for as long as another pipeline works, and then goes on where that pipeline was.
+    async fn open(args: &Args) -> Result<Self, AnyError> {
+        let queue = tables::open(args, &[], UTC).await?;
+        let identifiers = CHECKPOINT.into_iter().chain(SOURCE_TABLES);
+        let output = tables::writer(&queue, OF_UTC, identifiers)?
+            .lease(LEASE)
+            .open()
+            .await?;
+        let queue = tables::open(args, &[], REJECTED).await?;
+        let identifiers = CHECKED_UNTIL.into_iter().chain(SOURCE_TABLES);
+        let rejected = tables::writer(&queue, OF_REJECTED, identifiers)?
+            .open()
+            .await?;
+
+        let mut checkpoint = None;
+        if output.progress(CHECKPOINT[0])?.is_some() {
+            checkpoint = Some(checkpoint_of(tables::saved(&output, CHECKPOINT)?));
+        }
         let input = async |number: usize| {
-            let start = start_of(checkpoint, number);
-            let saved_table = saved_in_output[number].or(saved_in_rejected[number]);
-            let consumer = resume(args, &sources[number], start, saved_table).await;
-            consumer.map(Input::new)
+            let queue = tables::open(args, &[], Source::ALL[number].name()).await?;
+            let version = checkpoint.map(|checkpoint| checkpoint.inputs[number].replay_from);
+            let identifier = SOURCE_TABLES[number];
+            let saved_table = output
+                .progress(identifier)?
+                .or(rejected.progress(identifier)?);
+            Ok::<_, AnyError>(Input {
+                consumer: tables::resume(args, &queue, version, saved_table).await?,
+                queue,
+                unread: version.map_or(StartAt::Earliest, StartAt::Version),
+                last_received: Instant::now(),
+                is_idle: false,
+                has_ended: false,
+            })
         };
-        let [version, message, others @ ..] = rejected.txns.unwrap_or_default();
+        let [version, message, others @ ..] = tables::saved(&rejected, CHECKED_UNTIL)?;
         Ok(Self {
             inputs: [input(0).await?, input(1).await?],
             merge: Merge::new(checkpoint.unwrap_or_default(), args.allowed_lateness),
-            to_reject: rejected.batch(),
             output,
             rejected,
             checked_until: [offset_of([version, message]), offset_of(others)],
@@ -151,51 +134,42 @@ impl Pipeline {
         })
     }
 
-    async fn run(&mut self, args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
+    async fn run(mut self, args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
         let commit_interval = Duration::from_millis(args.commit_interval_ms);
         let idle_timeout = Duration::from_millis(args.idle_timeout_ms).max(3 * commit_interval);
         let mut ticks = interval(commit_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut is_stopping = false;
-        let mut idle_reports = [0; 2];
-        while idle_reports
-            .into_iter()
-            .any(|count| count < REPORTS_TO_DRAIN)
-        {
-            let may_read = [0, 1].map(|input| {
-                idle_reports[input] < REPORTS_TO_DRAIN && self.merge.should_read(input)
-            });
+        while self.inputs.iter().any(|input| !input.has_ended) {
+            let may_read =
+                [0, 1].map(|input| !self.inputs[input].has_ended && self.merge.should_read(input));
             let [first, second] = &mut self.inputs;
             let (input, received) = tokio::select! {
-                received = first.consumer.next_or_nothing(), if may_read[0] => (0, received?),
-                received = second.consumer.next_or_nothing(), if may_read[1] => (1, received?),
+                received = tables::next(&mut first.consumer), if may_read[0] => (0, received?),
+                received = tables::next(&mut second.consumer), if may_read[1] => (1, received?),
                 _ = ticks.tick() => {
-                    for input in &mut self.inputs {
-                        input.ask_if_quiet(idle_timeout);
+                    for (number, input) in self.inputs.iter_mut().enumerate() {
+                        if may_read[number] && input.check_idle(idle_timeout).await? {
+                            self.merge.set_idle(number);
+                        }
                     }
                     while self.commit().await? {}
                     continue;
                 }
                 () = stop.cancelled(), if !is_stopping => {
                     is_stopping = true;
-                    for input in &self.inputs {
-                        input.consumer.ask();
+                    for input in &mut self.inputs {
+                        input.consumer.end_at_latest().await?;
                     }
                     continue;
                 }
             };
             match received {
-                Some(Received::Batch(batch)) => self.take(input, &batch)?,
-                Some(Received::Lost(file)) => return Err(format!("events are lost: {file}").into()),
-                Some(Received::End(_)) => {}
-                None if is_stopping => {
-                    idle_reports[input] += 1;
+                Some(batch) => self.take(input, &batch)?,
+                None => {
+                    self.inputs[input].has_ended = true;
                     self.merge.set_idle(input);
-                    self.inputs[input].consumer.ask();
                 }
-                // The input is idle if no message has arrived since the consumer was asked.
-                None if self.inputs[input].is_asked => self.merge.set_idle(input),
-                None => {}
             }
             if self.merge.is_full() {
                 self.commit().await?;
@@ -208,25 +182,24 @@ impl Pipeline {
                 self.merge.late
             );
         }
+        self.output.close().await?;
         self.reading.print()?;
         self.merging.print()
     }
 
-    fn take(&mut self, input: usize, batch: &ReceivedBatch) -> Result<(), AnyError> {
+    fn take(&mut self, input: usize, batch: &MessageBatch) -> Result<(), AnyError> {
+        self.inputs[input].unread = StartAt::Version(batch.position().version + 1);
         self.inputs[input].last_received = Instant::now();
-        self.inputs[input].is_asked = false;
+        self.inputs[input].is_idle = false;
         let source = Source::ALL[input];
         let now_us = now_us();
         // Validate events against the commit time in the log, not the current time, so that a
         // replay rejects the same events.
-        let sent_ms = batch
-            .stamps
-            .as_ref()
-            .map(|stamps| stamps.commit_sent_us / 1_000);
+        let sent_ms = commit_us(batch).map(|us| us / 1_000);
         let dates = strings(batch, "date")?;
         let messages = strings(batch, "message")?;
         for (date, message) in dates.iter().zip(&messages) {
-            let offset = self.merge.next_offset(input, batch.version);
+            let offset = self.merge.next_offset(input, batch.position().version);
             let event = to_utc(date, message, source.time_zone())
                 .and_then(|event| event.not_after(sent_ms));
             match &event {
@@ -238,7 +211,7 @@ impl Pipeline {
                         "message": message,
                         "reason": reason,
                     });
-                    self.to_reject.try_push(rejected.to_string().as_bytes())?;
+                    self.rejected.send(rejected.to_string())?;
                 }
                 Err(_) => {}
             }
@@ -251,13 +224,11 @@ impl Pipeline {
     /// which case more events may be ready.
     async fn commit(&mut self) -> Result<bool, AnyError> {
         let events = self.merge.emit(MAX_EVENTS);
-        if events.is_empty() && self.to_reject.is_empty() {
-            return Ok(false);
-        }
         let checkpoint = self.merge.checkpoint();
+        let source_tables = self.source_tables();
         // Commit the rejected events before the checkpoint moves past them. Otherwise a crash
         // between the two commits would lose them.
-        if !self.to_reject.is_empty() {
+        if self.rejected.pending_messages() > 0 {
             for (checked_until, input) in self.checked_until.iter_mut().zip(checkpoint.inputs) {
                 // During a replay, `read_until` may be behind the saved offset, which must not move
                 // back.
@@ -265,23 +236,34 @@ impl Pipeline {
             }
             let [first, second] = self.checked_until.map(txns_of);
             let txns = [first[0], first[1], second[0], second[1]];
-            let batch = std::mem::replace(&mut self.to_reject, self.rejected.batch());
-            self.rejected.append(batch, txns).await?;
+            let progress = zip(CHECKED_UNTIL, txns).chain(source_tables.clone());
+            self.rejected.commit(progress).await?;
         }
+
         let count = events.len();
-        let now_us = now_us();
-        let mut batch = self.output.batch();
         if count == 0 {
             return Ok(false);
         }
+        let now_us = now_us();
         for waiting in events {
             self.merging.record(waiting.received_us, now_us);
-            batch.try_push(&serde_json::to_vec(&Event::from(waiting))?)?;
+            self.output
+                .send(serde_json::to_vec(&Event::from(waiting))?)?;
         }
-        self.output
-            .append(batch, txns_of_checkpoint(checkpoint))
-            .await?;
+        let progress = zip(CHECKPOINT, txns_of_checkpoint(checkpoint)).chain(source_tables);
+        self.output.commit(progress).await?;
         Ok(count >= MAX_EVENTS)
+    }
+
+    /// The values of [`SOURCE_TABLES`], for the tables that exist.
+    fn source_tables(&self) -> Vec<(&'static str, i64)> {
+        let mut values = Vec::new();
+        for (identifier, input) in zip(SOURCE_TABLES, &self.inputs) {
+            if let Some(table_id) = input.consumer.table_id() {
+                values.push((identifier, numeric_id(table_id)));
+            }
+        }
+        values
     }
 }
 

@@ -1,5 +1,6 @@
 //! Sends the events of one time zone.
 
+use std::iter::zip;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
@@ -12,14 +13,14 @@ use super::{AnyError, Args};
 use crate::columns::OF_SOURCE;
 use crate::event::{LocalEvent, Source};
 use crate::stages::now_us;
-use crate::tables::{PRODUCER_TXNS, Tables, TransactionalTable, Variables};
+use crate::tables::{self, PRODUCER_TXNS};
 
 /// Events happen up to this long before they are sent, and so arrive a little out of order.
 const MAX_DELAY_MS: i64 = 20;
 /// One event in this many gets a wrong offset.
 const REJECTED_ONE_IN: u32 = 1_000;
 /// The maximum number of events in one commit. It splits up the backlog after an outage.
-const MAX_EVENTS: usize = 200_000;
+const MAX_EVENTS: u64 = 200_000;
 
 /// Sends events until `stop` is cancelled. Each commit records the number of events so far and when
 /// the next is due, so a restart continues without a gap.
@@ -28,11 +29,11 @@ pub(crate) async fn run(
     source: Source,
     stop: CancellationToken,
 ) -> Result<(), AnyError> {
-    let table = Tables::connect(args, &Variables::new())
-        .await?
-        .of_source(source)?;
-    let mut output = TransactionalTable::open(&table, OF_SOURCE, PRODUCER_TXNS).await?;
-    let [mut events, next_due_ns] = output.txns.unwrap_or_default();
+    let queue = tables::open(args, &[], source.name()).await?;
+    let mut output = tables::writer(&queue, OF_SOURCE, PRODUCER_TXNS)?
+        .open()
+        .await?;
+    let [mut events, next_due_ns] = tables::saved(&output, PRODUCER_TXNS)?;
     // Skip the events that were due before the whole pipeline started. A producer that is restarted
     // after a crash keeps the same `started_ms`, so it leaves no gap.
     let mut next_due_ns = next_due_ns.max(args.started_ms * 1_000_000);
@@ -46,17 +47,17 @@ pub(crate) async fn run(
         };
         let now_ns = now_us() * 1_000;
         while next_due_ns <= now_ns {
-            let mut batch = output.batch();
-            while next_due_ns <= now_ns && batch.len() < MAX_EVENTS {
+            while next_due_ns <= now_ns && output.pending_messages() < MAX_EVENTS {
                 let event = draw(source, args.seed, events, next_due_ns / 1_000_000);
-                batch.try_push(&serde_json::to_vec(&event)?)?;
+                output.send(serde_json::to_vec(&event)?)?;
                 events += 1;
                 next_due_ns += period_ns;
             }
-            output.append(batch, [events, next_due_ns]).await?;
+            let progress = zip(PRODUCER_TXNS, [events, next_due_ns]);
+            output.commit(progress).await?;
         }
         if is_last {
-            return Ok(output.finish().await?);
+            return Ok(output.close().await?);
         }
     }
 }

@@ -2,79 +2,79 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use csv::{ReaderBuilder, Writer, WriterBuilder};
-use s3mq_queue::{Consumer, ConsumerOptions, Lake, Received, Start};
+use s3mq_queue::Queue;
 use tokio_util::sync::CancellationToken;
 
 use super::{AnyError, Args};
 use crate::columns::{longs, strings};
-use crate::event::Event;
-use crate::stages::{Stage, now_us};
-use crate::tables::{Tables, UTC, Variables, numeric_table_id, resume};
+use crate::stages::{Stage, commit_us, now_us};
+use crate::tables::{self, START_ANEW, UTC, numeric_id};
 
 const HEADER: &str = "timestamp,message,time,diff\n";
 
 /// Runs until it is told to stop and has written all events that the table has.
 pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
-    let table = Tables::connect(args, &Variables::new()).await?.table(UTC)?;
-    let (mut file, start) = reopen(&args.output)
+    let queue = tables::open(args, &[], UTC).await?;
+    let (mut file, last_version) = reopen(&args.output)
         .map_err(|error| format!("{} can't be written: {error}", args.output.display()))?;
-    // A sidecar file stores the table's id, since the versions in the output file are valid only
-    // for that table.
-    let table_id_path = args.output.with_added_extension("table");
-    let mut saved = std::fs::read_to_string(&table_id_path)
-        .ok()
-        .and_then(|number| number.parse().ok());
-    if start == Start::Earliest {
-        saved = None;
-    }
-    let mut consumer = resume(args, &table, start, saved).await?;
+    let mut saved_table = last_version.and(saved_table(&args.output));
+    let mut consumer = tables::resume(args, &queue, last_version, saved_table).await?;
     let mut writing = Stage::new("pipeline to file", args)?;
     let mut end_to_end = Stage::new("end to end", args)?;
     let mut is_stopping = false;
     loop {
         let received = tokio::select! {
-            received = consumer.next_or_nothing() => received?,
+            received = tables::next(&mut consumer) => received?,
             () = stop.cancelled(), if !is_stopping => {
                 is_stopping = true;
-                consumer.ask();
+                consumer.end_at_latest().await?;
                 continue;
             }
         };
-        match received {
-            Some(Received::Batch(batch)) => {
-                if let (None, Some(number)) = (saved, numeric_table_id(&table)) {
-                    saved = Some(number);
-                    std::fs::write(&table_id_path, number.to_string())?;
-                }
-                let now_us = now_us();
-                let timestamps = longs(&batch, "timestamp")?;
-                let messages = strings(&batch, "message")?;
-                for (timestamp, message) in timestamps.values().iter().zip(&messages) {
-                    // The column `time` has the version. `diff` is always 1, for an insertion.
-                    file.serialize((timestamp, message, batch.version, 1))?;
-                    end_to_end.record(timestamp * 1_000, now_us);
-                    if let Some(stamps) = &batch.stamps {
-                        writing.record(stamps.producer.sealed_us, now_us);
-                    }
-                }
-                file.flush()?;
-            }
-            Some(Received::Lost(lost)) => return Err(format!("events are lost: {lost}").into()),
-            Some(Received::End(_)) => {}
-            None if is_stopping => break,
-            None => {}
+        let Some(batch) = received else {
+            writing.print()?;
+            return end_to_end.print();
+        };
+        if saved_table.is_none()
+            && let Some(table) = consumer.table_id().map(numeric_id)
+        {
+            saved_table = Some(table);
+            std::fs::write(table_id_path(&args.output), table.to_string())?;
         }
+
+        let now_us = now_us();
+        let version = batch.position().version;
+        let timestamps = longs(&batch, "timestamp")?;
+        let messages = strings(&batch, "message")?;
+        for (timestamp, message) in timestamps.values().iter().zip(&messages) {
+            // The column `time` has the version. `diff` is always 1, for an insertion.
+            file.serialize((timestamp, message, version, 1))?;
+            end_to_end.record(timestamp * 1_000, now_us);
+            if let Some(commit_us) = commit_us(&batch) {
+                writing.record(commit_us, now_us);
+            }
+        }
+        file.flush()?;
     }
-    writing.print()?;
-    end_to_end.print()
+}
+
+/// The file beside `output` with the table's id. The versions in `output` are valid only for that
+/// table.
+fn table_id_path(output: &Path) -> PathBuf {
+    output.with_added_extension("table")
+}
+
+fn saved_table(output: &Path) -> Option<i64> {
+    let text = std::fs::read_to_string(table_id_path(output)).ok()?;
+    text.parse().ok()
 }
 
 /// Checks that the output file can be written, and empties it if its events came from another
 /// table. The returned file holds a lock that keeps other runs from writing to it.
-pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError> {
+pub(crate) async fn prepare(queue: &Queue, path: &Path) -> Result<File, AnyError> {
     let cannot = |problem: &str| format!("{} can't be written: {problem}", path.display());
     let file = open(path).map_err(|error| cannot(&error.to_string()))?;
     let is_file = file.metadata()?.is_file();
@@ -89,39 +89,17 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
         TryLockError::WouldBlock => cannot("another run writes to it"),
         TryLockError::Error(error) => cannot(&error.to_string()),
     })?;
-    let mut rows = ReaderBuilder::new().has_headers(false).from_reader(&file);
-    let first = rows
-        .deserialize::<(i64, String, u64, i64)>()
-        .next()
-        .and_then(Result::ok);
-    let mut consumer = Consumer::open(table, ConsumerOptions::default()).await?;
-    if consumer.missing_history().is_some() {
-        // The table's first event may have been cleaned from the log, so it can't be compared. Keep
-        // the file as it is.
-        return Ok(file);
+
+    let has_events = file.metadata()?.len() > HEADER.len() as u64;
+    let saved_table = saved_table(path);
+    if has_events && saved_table.is_none() {
+        return Err(cannot(&format!("its events are of an unknown table; {START_ANEW}")).into());
     }
-    let in_table = first_event(&mut consumer).await?;
-    let first = first.map(|(timestamp, message, ..)| Event { timestamp, message });
-    if first.is_none() || first != in_table {
+    let table_id = queue.table_id().await?;
+    if saved_table != table_id.as_deref().map(numeric_id) {
         file.set_len(0)?;
     }
     Ok(file)
-}
-
-/// The first event that a consumer gets; `None` if its table has none.
-async fn first_event(consumer: &mut Consumer) -> Result<Option<Event>, AnyError> {
-    consumer.ask();
-    while let Some(received) = consumer.next_or_nothing().await? {
-        if let Received::Batch(batch) = received {
-            let timestamps = longs(&batch, "timestamp")?;
-            let messages = strings(&batch, "message")?;
-            return Ok(Some(Event {
-                timestamp: timestamps.value(0),
-                message: messages.value(0).to_owned(),
-            }));
-        }
-    }
-    Ok(None)
 }
 
 fn open(path: &Path) -> io::Result<File> {
@@ -134,8 +112,8 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Opens the output file for appending. The rows of its last table version may be incomplete, so
-/// they are truncated, and the returned [`Start`] reads that version again.
-fn reopen(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
+/// they are truncated, and that version is returned to be read again.
+fn reopen(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Option<u64>)> {
     let mut file = open(path)?;
     let (length, version) = find_last_version(&file)?;
     file.set_len(length)?;
@@ -145,11 +123,8 @@ fn reopen(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
         file.write_all(HEADER.as_bytes())?;
         file.flush()?;
     }
-    let start = version.map_or(Start::Earliest, Start::Version);
-    Ok((
-        WriterBuilder::new().has_headers(false).from_writer(file),
-        start,
-    ))
+    let rows = WriterBuilder::new().has_headers(false).from_writer(file);
+    Ok((rows, version))
 }
 
 /// Where a row begins in the file, and its version. The header has no version.

@@ -2,6 +2,7 @@
 
 use chrono::Utc;
 use hdrhistogram::Histogram;
+use s3mq_queue::MessageBatch;
 use serde::{Deserialize, Serialize};
 
 use super::{AnyError, Args};
@@ -60,4 +61,13 @@ impl Stage {
         println!("{}", serde_json::to_string(&summary)?);
         Ok(())
     }
+}
+
+/// When the batch was committed, in Unix microseconds, if the table's log says so.
+pub(crate) fn commit_us(batch: &MessageBatch) -> Option<i64> {
+    let since_1970 = batch
+        .commit_time()?
+        .duration_since(std::time::UNIX_EPOCH)
+        .ok()?;
+    Some(since_1970.as_micros() as i64)
 }

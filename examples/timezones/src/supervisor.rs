@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{AnyError, Args, Part};
 use crate::stages::{Summary, now_us};
-use crate::tables::{Tables, UTC, Variables};
+use crate::tables::{self, UTC};
 use crate::{check, reader};
 
 const BUCKET: &str = "timezones";
@@ -28,6 +28,9 @@ const STARTUP_PERIOD: Duration = Duration::from_secs(2);
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 /// During shutdown, the supervisor prints at this interval which children it is waiting for.
 const SHUTDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The environment variables that name the embedded store for the child processes.
+type Variables = Vec<(&'static str, String)>;
 
 /// Ctrl-C and SIGTERM.
 struct Signals {
@@ -79,12 +82,15 @@ async fn run_parts(
     variables: &Variables,
     signals: &mut Signals,
 ) -> Result<bool, AnyError> {
+    let mut store = Vec::new();
+    for (variable, value) in variables {
+        store.push((option_of(variable), value.as_str()));
+    }
     let prepare = async {
-        let tables = Tables::connect(args, variables).await?;
-        let file = reader::prepare(&tables.table(UTC)?, &args.output).await?;
-        Ok::<_, AnyError>((tables, file))
+        let queue = tables::open(args, &store, UTC).await?;
+        reader::prepare(&queue, &args.output).await
     };
-    let (tables, _file) = tokio::select! {
+    let _locked_file = tokio::select! {
         prepared = prepare => prepared?,
         () = signals.next() => return Err("interrupted before it began".into()),
     };
@@ -117,7 +123,7 @@ async fn run_parts(
         // Wait only for the active pipeline. The standbys are killed when the group is dropped.
         stages.extend(pipelines.end(1).await?);
         stages.extend(reader.end(1).await?);
-        check::run(&tables, args, &stages).await
+        check::run(args, &store, &stages).await
     };
     tokio::select! {
         is_exactly_once = ended => is_exactly_once,
@@ -292,6 +298,16 @@ fn embedded_server_variables() -> Result<Variables, AnyError> {
         ("MINIO_S3_ACCESS_KEY", access_key),
         ("MINIO_S3_SECRET_ACCESS_KEY", secret_key),
     ])
+}
+
+/// The option of the library that stands for one of these variables.
+fn option_of(variable: &str) -> &'static str {
+    match variable {
+        "MINIO_S3_ENDPOINT" => "endpoint_url",
+        "MINIO_S3_BUCKET" => "bucket",
+        "MINIO_S3_ACCESS_KEY" => "access_key_id",
+        _ => "secret_access_key",
+    }
 }
 
 async fn start_store(args: &Args, variables: &Variables) -> Result<Group, AnyError> {

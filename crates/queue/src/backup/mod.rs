@@ -103,7 +103,8 @@ async fn copy_all(
     // The queue's copy is finished last, so that it is never readable without its dead letters.
     let mut copied = Vec::new();
     for copy in copies.into_iter().rev() {
-        copied.insert(0, copy.finish().await?);
+        copied.push(copy.finish().await?);
     }
+    copied.reverse();
     Ok(copied)
 }

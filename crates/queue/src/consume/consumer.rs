@@ -180,11 +180,6 @@ impl Consumer {
         self.first
     }
 
-    /// The version whose snapshot delivery began with, if any.
-    pub(crate) fn snapshot(&self) -> Option<u64> {
-        self.first.is_in_snapshot().then_some(self.first.version)
-    }
-
     /// The latest version when the table was opened; `None` if the table didn't exist yet.
     pub(crate) fn latest(&self) -> Option<u64> {
         self.latest
@@ -236,6 +231,7 @@ impl Consumer {
     }
 
     /// Returns the next item in the order of the log; waits until there is one. Cancel safe.
+    #[cfg(test)]
     pub(crate) async fn next(&mut self) -> Result<Received, CoreError> {
         loop {
             if let Some(received) = self.next_or_nothing().await? {
@@ -250,8 +246,8 @@ impl Consumer {
         self.check_now.notify_one();
     }
 
-    /// Like [`Consumer::next`], but returns `None` if [`Consumer::ask`] was called and everything
-    /// in the log was delivered.
+    /// Waits for the next item in the order of the log. Returns `None` if [`Consumer::ask`] was
+    /// called and everything in the log was delivered. Cancel safe.
     pub(crate) async fn next_or_nothing(&mut self) -> Result<Option<Received>, CoreError> {
         loop {
             match self.follow().await? {

@@ -91,7 +91,8 @@ impl LogHistory {
         table: &OpenedTable,
         options: &ConsumerOptions,
     ) -> Result<Option<Self>, CoreError> {
-        // A subscription that has begun goes on whatever was deleted since.
+        // Only a new consumer must not see deleted rows. A subscription that resumes goes on from
+        // its cursor, whatever was deleted meanwhile.
         let avoids_deleted_rows = !options.ignore_removes && options.resumed_order.is_none();
         let is_ours = is_created_by_s3mq(&table.metadata);
         // Retention deletes an entry only when its messages have expired. Other clients clean the
@@ -102,16 +103,10 @@ impl LogHistory {
         // Avoid reading the whole log of a queue, which is long. Our retention keeps the files of
         // all remaining entries, so a replay works unless another client has changed the table.
         if is_ours && has_all_unexpired {
-            let search = last_deletion(lake, oldest, table);
-            let (files, deletion) = future::join(survey(lake, table), search).await;
-            let files = files?;
-            // A failed request is ignored here. The replay will run into the same failure, and can
-            // report which messages weren't delivered.
-            let has_deletion =
-                files.has_foreign_removal || deletion.is_ok_and(|version| version > Some(oldest));
-            let needs_history = files.has_foreign || (has_deletion && avoids_deleted_rows);
-            let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
-            if !needs_history && !is_vacuumed.await.unwrap_or(false) {
+            let changes = ForeignChanges::find(lake, oldest, table).await?;
+            let needs_history =
+                changes.has_changed_files || (changes.has_deleted_rows && avoids_deleted_rows);
+            if !needs_history {
                 return Ok(None);
             }
         }
@@ -137,6 +132,31 @@ impl LogHistory {
             || would_replay_deleted_rows
             || is_vacuumed.await?;
         Ok(needs_snapshot.then_some(history))
+    }
+}
+
+/// What other clients have done to a queue since its `oldest` version, as far as a few requests
+/// show.
+struct ForeignChanges {
+    /// Whether they have added files, or have vacuumed a file that a replay needs.
+    has_changed_files: bool,
+    has_deleted_rows: bool,
+}
+
+impl ForeignChanges {
+    async fn find(lake: &Lake, oldest: u64, table: &OpenedTable) -> Result<Self, CoreError> {
+        let search = last_deletion(lake, oldest, table);
+        let (files, deletion) = future::join(survey(lake, table), search).await;
+        let files = files?;
+        let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
+
+        // A failed request of either search is ignored. The replay will run into the same failure,
+        // and can report which messages weren't delivered.
+        let has_later_deletion = deletion.is_ok_and(|version| version > Some(oldest));
+        Ok(Self {
+            has_changed_files: files.has_foreign || is_vacuumed.await.unwrap_or(false),
+            has_deleted_rows: files.has_foreign_removal || has_later_deletion,
+        })
     }
 }
 

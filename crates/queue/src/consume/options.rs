@@ -12,7 +12,7 @@ use crate::table::reading::Reading;
 /// Where in the log a consumer begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
-    /// The oldest version that the log still has, or a [snapshot](crate::Consumer::snapshot) if the
+    /// The oldest version that the log still has, or a snapshot if the
     /// log can't deliver the table's rows, as after another client's DELETE or VACUUM.
     #[default]
     Earliest,
@@ -22,10 +22,10 @@ pub enum Start {
     Version(u64),
 }
 
-/// `crate::ConsumerOptions` documents the public fields.
+/// How a table is read.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct ConsumerOptions {
+    /// Where to begin.
     pub start: Start,
     /// Whether to begin with the rows that the table has at `start`, instead of those that the
     /// version adds.
@@ -38,11 +38,17 @@ pub struct ConsumerOptions {
     /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET
     /// for each version in the log.
     pub with_earlier_ends: bool,
+    /// When to poll the log for new versions.
     pub poll: Poll,
+    /// The limit on messages that are prefetched and not yet delivered. A file with more messages
+    /// is fetched alone.
     pub max_inflight_messages: usize,
+    /// The prefetch limit in bytes. It applies both to the data files and to their decoded size. A
+    /// file whose decoded size exceeds the limit is delivered in parts.
     pub max_inflight_bytes: usize,
     /// Whether the limit on bytes in flight may grow as long as that raises the throughput.
     pub widens: bool,
+    /// Whether to continue after a version that removes rows, instead of failing.
     pub ignore_removes: bool,
     /// Whether to deliver nothing of a version that removes rows.
     pub skip_change_commits: bool,
@@ -50,6 +56,7 @@ pub struct ConsumerOptions {
     pub with_keys: bool,
     pub(crate) reading: Reading,
     pub(crate) left_out: LeftOutWarning,
+    /// The clock that timestamps the stages of each batch.
     pub anchor: Anchor,
 }
 

@@ -118,7 +118,9 @@ impl Position {
         }
     }
 
-    pub(crate) fn is_in_snapshot(self) -> bool {
+    /// Whether the message is part of a snapshot of the table. [`StartAt::Version`](crate::StartAt)
+    /// can't resume there, since it delivers only what a version has added.
+    pub fn is_in_snapshot(self) -> bool {
         self.file >= FIRST_OF_SNAPSHOT
     }
 

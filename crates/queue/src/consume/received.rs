@@ -39,7 +39,7 @@ pub struct ReceivedBatch {
     pub version: u64,
     /// The position of the first message.
     pub position: Position,
-    /// The messages' sequence numbers, if the writer is a [`crate::Producer`].
+    /// The messages' sequence numbers, if s3mq wrote them.
     pub origin: Option<Origin>,
     /// How many retractions were left out. These are the rows with `diff < 0` of a table in
     /// Pathway's layout.
@@ -187,7 +187,7 @@ pub struct BatchPart<'a> {
 }
 
 impl<'a> BatchPart<'a> {
-    /// A zero-copy view of the rows ([`crate::Lake::with_rows`]); `None` if the messages are bytes.
+    /// A zero-copy view of the rows; `None` if the messages are bytes.
     pub fn record_batch(&self) -> Option<RecordBatch> {
         let (rows, range) = self.rows()?;
         Some(rows.0.slice(range.start, range.len()))
@@ -236,8 +236,7 @@ impl<'a> BatchPart<'a> {
             .filter_map(|(chunk, rows)| Some(&chunk.seq.as_ref()?.values()[rows]))
     }
 
-    /// The key of each message; `None` if it has none or keys weren't read
-    /// ([`crate::Lake::with_keys`]).
+    /// The key of each message; `None` if it has none or keys weren't read.
     pub fn keys(&self) -> impl Iterator<Item = Option<&'a str>> + use<'a> {
         self.chunks().flat_map(|(chunk, rows)| {
             let keys = chunk.key.as_ref();
@@ -356,7 +355,7 @@ pub struct LostFile {
     pub path: String,
     /// How many of the file's messages were not delivered, if the log says so.
     pub rows: Option<u64>,
-    /// The sequence numbers of the lost messages, if the writer is a [`crate::Producer`].
+    /// The sequence numbers of the lost messages, if s3mq wrote them.
     pub origin: Option<Origin>,
     /// What is wrong with the file.
     pub reason: String,

@@ -80,8 +80,7 @@ impl Batch {
         }
     }
 
-    /// An empty batch for a producer that was opened [with this
-    /// schema](crate::Producer::open_with_schema). Rows are added with
+    /// An empty batch for a producer with this schema. Rows are added with
     /// [`try_push`](Self::try_push).
     pub fn with_schema(schema: &Schema) -> Self {
         Self::of(Content::Rows {
@@ -153,7 +152,7 @@ impl Batch {
 
     /// Sets the key of the message that was pushed last. Either all messages of a batch have a key,
     /// or none: the producer refuses a mixture. The producer must be opened with
-    /// [`OptionalColumn::Key`](crate::OptionalColumn::Key).
+    /// [`OptionalColumn::Key`](crate::command::OptionalColumn::Key).
     pub fn push_key(&mut self, key: impl Display) {
         let keys = self.keys.get_or_insert_with(|| Keys::after(0));
         // Writing to a `String` can't fail.
@@ -178,7 +177,7 @@ impl Batch {
 
     /// Sets the due time of the last pushed message, in Unix microseconds, for consumers that
     /// measure latency. As with keys, either all messages of a batch have a due time, or none. The
-    /// producer must be opened with [`OptionalColumn::DueUs`](crate::OptionalColumn::DueUs).
+    /// producer must be opened with [`OptionalColumn::DueUs`](crate::command::OptionalColumn::DueUs).
     pub fn push_due_us(&mut self, us: i64) {
         self.due_us.push(us);
     }

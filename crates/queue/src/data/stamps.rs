@@ -3,6 +3,7 @@
 //! Unix microseconds, and the other times are in microseconds after `SEALED`.
 
 use std::fmt::Write;
+use std::time::Duration;
 
 /// The producer's stamps of one data file, in Unix microseconds of its clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,8 +18,7 @@ pub struct ProducerStamps {
     pub queued_us: i64,
     /// When the file was encoded.
     pub encoded_us: i64,
-    /// When the encoding of the file began, after any wait caused by backpressure, or for a thread
-    /// or the processor.
+    /// When the store had the file.
     pub stored_us: i64,
 }
 
@@ -39,6 +39,11 @@ pub struct Stamps {
 }
 
 impl ProducerStamps {
+    /// How long it took to store the file.
+    pub(crate) fn put_time(&self) -> Duration {
+        Duration::from_micros(self.stored_us.abs_diff(self.encoded_us))
+    }
+
     /// The stamps of the messages from index `first` on.
     pub(crate) fn skip(mut self, first: u64) -> Self {
         let runs_before = self

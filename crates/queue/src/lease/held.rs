@@ -286,8 +286,7 @@ impl Lease {
     /// its renewal is answered.
     pub(crate) const MIN_DURATION: Duration = Duration::from_millis(100);
 
-    /// Warns if a lease is too short. This can't be an error, since the released API accepts any
-    /// duration.
+    /// Warns if a lease is too short. The roles of a bench accept any duration.
     pub(crate) fn warn_if_short(given: Duration) {
         let least = Self::MIN_DURATION;
         if given < least {

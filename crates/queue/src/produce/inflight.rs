@@ -51,9 +51,7 @@ impl InFlightBatches {
             .clamp(1, Semaphore::MAX_PERMITS);
         let usual_bytes = usual_batches.saturating_mul(Cadence::MAX_BATCH_BYTES);
         let mut window = store.window(Direction::Up, usual_bytes);
-        if options.widens {
-            window.allow_widening();
-        }
+        window.allow_widening();
         // A producer that may be fenced retries its batches in a new epoch after an outage. So it
         // keeps each batch in memory as well as the encoded file.
         if options.may_be_fenced {

@@ -9,6 +9,7 @@ use s3mq_clock::Anchor;
 use s3mq_rows::Schema;
 use tokio::sync::mpsc;
 
+use super::group_commit::membership::Membership;
 use super::notice::Notice;
 use super::patience::CloseDeadline;
 use crate::data::columns::OptionalColumn;
@@ -20,27 +21,36 @@ use crate::table::open::OpenedTable;
 use crate::table::open_to_append::{open_for_bytes, open_for_rows};
 use crate::table::ownership::IfForeign;
 
-/// `crate::ProducerOptions` documents the public fields.
+/// The options of the pipeline that commits a producer's batches.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct ProducerOptions {
+    /// The producer's id, which its rows carry.
     pub producer_id: i32,
+    /// How data files are written.
     pub data_format: DataFormat,
+    /// The optional columns that the producer's messages have.
     pub columns: Vec<OptionalColumn>,
     /// The table's schema, if its messages are rows.
     pub schema: Option<Schema>,
     /// The column with the keys of the rows.
     pub key: Option<String>,
+    /// How many batches may at first be encoding, uploading or waiting for their commit. The limit
+    /// grows as long as that raises the throughput.
     pub max_inflight_batches: usize,
-    /// Whether the limit on batches in flight may grow as long as that raises the throughput.
-    pub(crate) widens: bool,
+    /// The clock that timestamps the stages of each batch.
     pub anchor: Anchor,
+    /// The minimum number of versions between two checkpoints; 0 disables checkpoints.
     pub checkpoint_interval: u64,
     /// Whether a maintained table gets checkpoints between those of `checkpoint_interval`.
     pub makes_extra_checkpoints: bool,
     pub(crate) checkpoint_hook: Option<CheckpointHook>,
+    /// Turns group commit on, with the commit interval of the group.
     pub group_commit: Option<Duration>,
+    /// Lets the producer join and leave group commit by itself, unless `group_commit` is set.
+    pub(crate) membership: Option<Arc<Membership>>,
+    /// Whether to write to a table that s3mq didn't create, or beside other programs' files.
     pub append_to_existing: bool,
+    /// A channel that receives a notice of each commit and each checkpoint.
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
     /// Whether a [`EpochFence`](super::fence::EpochFence) and another epoch may follow a failure.
     pub(crate) may_be_fenced: bool,
@@ -71,12 +81,12 @@ impl Default for ProducerOptions {
             schema: None,
             key: None,
             max_inflight_batches: 4,
-            widens: true,
             anchor: Anchor::now().following_sleep(),
             checkpoint_interval: 1000,
             makes_extra_checkpoints: true,
             checkpoint_hook: None,
             group_commit: None,
+            membership: None,
             append_to_existing: false,
             notices: None,
             may_be_fenced: false,

@@ -19,12 +19,13 @@ use uuid::Uuid;
 
 use super::checkpointer::Checkpointer;
 use super::first_commit::FirstCommit;
+use super::group_commit::membership::Membership;
 use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
 use super::inflight::InFlightBatches;
 use super::notice::{Notice, notify};
 use super::options::ProducerOptions;
 use super::progress::{Appended, EpochProgress};
-use super::upload::{AppendProposal, FileNaming, encode_batch, store_file};
+use super::upload::{AppendProposal, FileNaming, encode_batch, is_announced, store_file};
 use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, ProducerEpoch, StoredFile, commit_of_end};
@@ -47,8 +48,10 @@ pub(super) struct Pipeline {
     pub totals: watch::Sender<Appended>,
     pub on_commit: Box<dyn Fn(EpochProgress) + Send + Sync>,
     pub has_collided: Arc<AtomicBool>,
-    /// The version that data files are announced after; `None` without group commit.
+    /// The version that data files are announced after; `None` if group commit is turned off.
     pub announced_after: Option<KnownTip>,
+    /// The sequence number after the last message whose file was announced at its upload.
+    pub announced_until: u64,
     pub appended: Appended,
     pub first: Option<FirstCommit>,
     pub checkpoints: Checkpointer,
@@ -72,7 +75,7 @@ struct PendingFiles {
 /// Commits the files of a producer.
 pub(super) struct FileCommitter {
     pub committer: Committer,
-    /// `None` without group commit.
+    /// `None` if group commit is turned off.
     pub group: Option<GroupCommit>,
 }
 
@@ -137,12 +140,12 @@ impl Pipeline {
                 has_read_ahead = false;
             }
             // Read the log while a file is being uploaded, so that the version for its commit is
-            // known once it is stored.
+            // known once it is stored. An announced file needs no version of its own.
             if !has_read_ahead
                 && !files.uploads.is_empty()
-                && let Some(commits) = idle.take_if(|commits| {
-                    commits.group.is_none() && commits.committer.gains_from_catching_up()
-                })
+                && self.announced_until <= self.appended.messages
+                && let Some(commits) =
+                    idle.take_if(|commits| commits.committer.gains_from_catching_up())
             {
                 has_read_ahead = true;
                 commit = Some(catch_up(commits));
@@ -191,10 +194,9 @@ impl Pipeline {
             commits.committer.set_schema(schema)?;
         }
         let stored = std::mem::take(&mut files.stored);
-        if self.announced_after.is_none() {
-            self.committing
-                .send_modify(|batches| *batches += stored.len() as u64);
-        }
+        let unannounced = stored.iter().filter(|file| !is_announced(file)).count();
+        self.committing
+            .send_modify(|batches| *batches += unannounced as u64);
         files.committing = stored.clone();
         let anchor = self.options.anchor.clone();
         Ok(Box::pin(async move {
@@ -205,11 +207,11 @@ impl Pipeline {
 
     fn note_stored(&self, file: StoredFile, files: &mut PendingFiles) {
         files.limits.stored(&file);
-        files.stored.push(file);
-        // With group commit, any producer may commit the file from now on.
-        if self.announced_after.is_some() {
+        // Any producer may commit an announced file from now on.
+        if is_announced(&file) {
             self.committing.send_modify(|batches| *batches += 1);
         }
+        files.stored.push(file);
     }
 
     /// Commits the end of the stream, and checks that the log still has the first commit.
@@ -254,10 +256,14 @@ impl Pipeline {
         let by = self.by;
         let format = self.options.data_format;
         let anchor = self.options.anchor.clone();
-        let naming = match &self.announced_after {
-            Some(tip) => FileNaming::Announced(tip.get()),
-            None => FileNaming::Predictable,
-        };
+        let membership = self.options.membership.as_deref();
+        let mut naming = FileNaming::Predictable;
+        if let Some(tip) = &self.announced_after
+            && membership.is_none_or(Membership::shares_commits)
+        {
+            naming = FileNaming::Announced(tip.get());
+            self.announced_until = first_seq + batch.len() as u64;
+        }
         files.uploads.push_back(Box::pin(async move {
             let encoders = take_encoders(encoder, encoder_count).await;
             let encoded =
@@ -368,8 +374,12 @@ async fn take_encoders(encoder: OwnedSemaphorePermit, count: u32) -> Option<Owne
 /// Reads what other producers have committed.
 fn catch_up(mut commits: FileCommitter) -> RunningCommit {
     Box::pin(async move {
+        let read = match &mut commits.group {
+            Some(group) => group.catch_up(&mut commits.committer).await,
+            None => commits.committer.catch_up().await,
+        };
         // An error is only logged, since the commit will report it if it persists.
-        if let Err(error) = commits.committer.catch_up().await {
+        if let Err(error) = read {
             tracing::debug!("what others commit could not be read ahead of a commit: {error}");
         }
         (commits, Ok(None))

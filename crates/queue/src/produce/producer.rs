@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use super::cadence::Cadence;
 use super::checkpointer::Checkpointer;
 use super::group_commit::GroupCommit;
+use super::group_commit::membership::Membership;
 use super::options::ProducerOptions;
 use super::pipeline::{FileCommitter, NumberedBatch, Pipeline};
 use super::progress::{Appended, EpochProgress, LogTip};
@@ -33,7 +34,6 @@ pub(crate) struct Producer {
     schema: Option<Schema>,
     anchor: Anchor,
     next_seq: u64,
-    cold_open: Duration,
     batches: mpsc::Sender<NumberedBatch>,
     committing: watch::Receiver<u64>,
     committed: watch::Receiver<u64>,
@@ -46,13 +46,11 @@ pub(crate) struct Producer {
 
 impl Producer {
     /// Opens the table for appending, and creates it if it doesn't exist.
+    #[cfg(test)]
     pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let lake = &lake.bound_to_one_table();
         let opened = options.open_table(lake).await?;
-        Ok(Self {
-            cold_open: opened.took,
-            ..Self::start(lake, options, LogTip::from(&opened), drop)
-        })
+        Ok(Self::start(lake, options, LogTip::from(&opened), drop))
     }
 
     /// Starts an epoch on a table that was opened through `lake`. The table must have the columns
@@ -70,9 +68,11 @@ impl Producer {
         let columns = options.columns.clone();
         let schema = options.schema.clone();
 
-        let group = options.group_commit.map(|interval| {
+        let own_choice = options.membership.as_deref().map(Membership::interval);
+        let group = options.group_commit.or(own_choice).map(|interval| {
             let opened = After::new(lake.table_id().unwrap_or_default(), tip.version);
-            let group = GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened);
+            let group = GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened)
+                .with_membership(options.membership.clone());
             if options.may_be_fenced {
                 group.for_leaders_that_heed_fences()
             } else {
@@ -91,6 +91,7 @@ impl Producer {
             on_commit: Box::new(on_commit),
             has_collided: Arc::default(),
             announced_after: group.as_ref().map(GroupCommit::known_tip),
+            announced_until: 0,
             appended: Appended::default(),
             first: None,
             checkpoints: Checkpointer::new(lake.clone(), &options, recent.clone()),
@@ -112,7 +113,6 @@ impl Producer {
             schema,
             anchor,
             next_seq: 0,
-            cold_open: Duration::ZERO,
             batches,
             committing,
             committed,
@@ -132,13 +132,8 @@ impl Producer {
         self.by
     }
 
-    /// How long it took to open the table, without creating it.
-    pub(crate) fn cold_open(&self) -> Duration {
-        self.cold_open
-    }
-
-    /// How many of the producer's batches are committed or being committed; with group commit, how
-    /// many are stored.
+    /// How many of the producer's batches are committed or being committed, or are stored under a
+    /// name that announces them.
     pub(crate) fn committing(&self) -> watch::Receiver<u64> {
         self.committing.clone()
     }
@@ -259,4 +254,30 @@ pub(crate) fn check_batch(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_must_have_the_schema_of_its_producer() {
+        let schema = |column| {
+            let field = arrow_schema::Field::new(column, arrow_schema::DataType::Int64, true);
+            Schema::from_arrow(&arrow_schema::Schema::new(vec![field])).unwrap()
+        };
+        let mut rows = Batch::with_schema(&schema("cents"));
+        rows.try_push(b"{}").unwrap();
+        let bytes = Batch::from_iter(["{}"]);
+        check_batch(&rows, &[], Some(&schema("cents"))).unwrap();
+
+        for (batch, own) in [
+            (&rows, Some(schema("id"))),
+            (&rows, None),
+            (&bytes, Some(schema("cents"))),
+        ] {
+            let error = check_batch(batch, &[], own.as_ref()).unwrap_err();
+            assert!(error.to_string().contains("another schema"), "{error}");
+        }
+    }
 }

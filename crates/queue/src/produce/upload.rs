@@ -13,7 +13,7 @@ use crate::data::batch::Batch;
 use crate::data::parquet_file::{DataFormat, Encoded, encode};
 use crate::data::stamps::ProducerStamps;
 use crate::error::CoreError;
-use crate::log::announcement::{After, Announcement};
+use crate::log::announcement::{After, Announcement, table_of_announced};
 use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, Upload, commit_of_files};
 use crate::log::lake::Lake;
@@ -168,6 +168,32 @@ pub(super) async fn store_file(
         stats,
         upload,
     })
+}
+
+/// Whether the file's name announces it for a group commit.
+pub(super) fn is_announced(file: &StoredFile) -> bool {
+    table_of_announced(&file.path).is_some()
+}
+
+/// Stores one of our files again, under a name that announces it.
+pub(super) async fn announce(
+    lake: &Lake,
+    file: &mut StoredFile,
+    after: After,
+) -> Result<(), CoreError> {
+    let Some(upload) = &mut file.upload else {
+        return Ok(());
+    };
+    let stamps = &file.stamps;
+    let announcement = Announcement {
+        after,
+        origin: file.origin,
+        size: file.size,
+        stamps_us: [stamps.sealed_us, stamps.queued_us, stamps.encoded_us],
+    };
+    file.path = announcement.path();
+    upload.sent_ns = boottime_ns();
+    lake.write_file(&file.path, upload.body.clone()).await
 }
 
 /// A commit that adds files of our own.

@@ -10,9 +10,7 @@ use parking_lot::Mutex;
 
 use super::metrics::warn_if_no_table;
 use super::prometheus::Registration;
-use super::{
-    ConsumerMetrics, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve,
-};
+use super::{ConsumerMetrics, Error, Message, MessageBatch, Queue, check_duration, resolve};
 use crate::consume::consumer::Consumer;
 use crate::consume::discovery::Poll;
 use crate::consume::options::ConsumerOptions;
@@ -21,6 +19,7 @@ use crate::consume::start_at::StartAt;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::subscription::{ConsumerProgress, DeliveryStats, TimedWait, WaitReason};
+use crate::table::open::open_if_there;
 use crate::table::reading::Reading;
 
 /// The options of a [`QueueConsumer`].
@@ -191,8 +190,8 @@ impl Queue {
 /// Receives all messages of a queue, in the order of their commits. All of its calls are cancel
 /// safe.
 ///
-/// After an error of the kind [`ErrorKind::Lost`] the consumer goes on. Any other error is returned
-/// by all later calls.
+/// After an error of the kind [`ErrorKind::Lost`](crate::ErrorKind::Lost) the consumer goes on.
+/// Any other error is returned by all later calls.
 ///
 /// ```no_run
 /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -319,12 +318,7 @@ impl QueueConsumer {
                     return Err(Error::lost_file(&file));
                 }
                 Ok(Some(Received::End(_))) => {}
-                Ok(_) => {
-                    self.failure = Some(Error::new(
-                        ErrorKind::Closed,
-                        "the last version was received",
-                    ))
-                }
+                Ok(_) => self.failure = Some(Error::last_version_received()),
                 Err(error) => self.failure = Some(error.into()),
             }
         }
@@ -365,6 +359,45 @@ impl QueueConsumer {
             .is_fetching()
             .then(|| TimedWait::new(progress, WaitReason::Reads));
         self.consumer.next_or_nothing().await
+    }
+
+    /// Makes receiving end after the messages that are committed now. It then fails with
+    /// [`ErrorKind::Closed`](crate::ErrorKind::Closed).
+    ///
+    /// ```no_run
+    /// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::ErrorKind;
+    ///
+    /// consumer.end_at_latest().await?;
+    /// loop {
+    ///     match consumer.receive().await {
+    ///         Ok(message) => println!("{} bytes", message.data().len()),
+    ///         Err(error) if error.kind() == ErrorKind::Closed => break,
+    ///         Err(error) => return Err(error),
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn end_at_latest(&mut self) -> Result<(), Error> {
+        match open_if_there(&self.control.0.lake).await? {
+            Some(table) => self.end_after(table.version),
+            None => {
+                self.failure
+                    .get_or_insert_with(Error::last_version_received);
+            }
+        }
+        Ok(())
+    }
+
+    /// The id of the table that this consumer reads; `None` until there is a table. Save it with
+    /// any position, since a new table may reuse the path.
+    pub fn table_id(&self) -> Option<&str> {
+        self.control.0.lake.table_id()
+    }
+
+    /// The latest version when the consumer was opened; `None` if there was no table.
+    pub fn latest_version(&self) -> Option<u64> {
+        self.consumer.latest()
     }
 
     /// This consumer's metrics. Sends no request.
@@ -441,18 +474,13 @@ impl QueueConsumer {
         self.consumer.first_version()
     }
 
-    /// The latest version when the consumer was opened; `None` if there was no table.
-    pub fn latest_version(&self) -> Option<u64> {
-        self.consumer.latest()
-    }
-
     /// The versions that the log no longer has, before its earliest remaining version.
     pub fn missing_history(&self) -> Option<RangeInclusive<u64>> {
         self.consumer.missing_history()
     }
 
-    /// Makes receiving fail with [`ErrorKind::Closed`] once this version is delivered. The version
-    /// must exist.
+    /// Makes receiving fail with [`ErrorKind::Closed`](crate::ErrorKind::Closed) once this version
+    /// is delivered. The version must exist.
     pub fn end_after(&mut self, version: u64) {
         self.last_version = version;
         self.consumer.ask();

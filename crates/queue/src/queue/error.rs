@@ -33,15 +33,10 @@ pub struct Error {
     loss: Option<Loss>,
     row: Option<usize>,
     message: String,
-    source: Option<Source>,
+    source: Option<Arc<dyn std::error::Error + Send + Sync>>,
     /// The private error from which this error was derived.
     pub(crate) core: Option<Arc<CoreError>>,
 }
-
-/// The source of an [`Error`]. A private error is converted to its released type first, so that
-/// programs can downcast to that type.
-#[derive(Clone, Debug)]
-pub(crate) struct Source(pub Arc<dyn std::error::Error + Send + Sync>);
 
 /// The extent of a loss: one data file, or a number of versions.
 #[doc(hidden)]
@@ -123,6 +118,10 @@ impl Error {
         Self { kind, ..self }
     }
 
+    pub(super) fn last_version_received() -> Self {
+        Self::new(ErrorKind::Closed, "the last version was received")
+    }
+
     pub(super) fn invalid(message: String) -> Self {
         Self::new(ErrorKind::Invalid, message)
     }
@@ -156,7 +155,7 @@ impl Error {
     pub(super) fn from_store(kind: ErrorKind, error: StoreError) -> Self {
         let message = error.to_string();
         Self {
-            source: Some(error.into()),
+            source: Some(Arc::new(error)),
             ..Self::new(kind, message)
         }
     }
@@ -181,7 +180,7 @@ impl Error {
         let message = error.to_string();
         Self {
             remedy,
-            source: Some(Source(Arc::new(error))),
+            source: Some(Arc::new(error)),
             ..Self::invalid(message)
         }
     }
@@ -192,7 +191,7 @@ impl From<RowError> for Error {
         let refusal = Self::invalid(error.to_string());
         Self {
             row: error.row(),
-            source: Some(Source(Arc::new(error))),
+            source: Some(Arc::new(error)),
             ..refusal
         }
     }
@@ -209,10 +208,11 @@ impl From<CoreError> for Error {
             }
             _ => error.to_string(),
         };
+        let core = Arc::new(error);
         Self {
             remedy,
-            source: Some(error.clone().into()),
-            core: Some(error.into()),
+            source: Some(core.clone()),
+            core: Some(core),
             ..Self::new(kind, message)
         }
     }
@@ -226,6 +226,6 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&*self.source.as_ref()?.0)
+        Some(self.source.as_deref()?)
     }
 }

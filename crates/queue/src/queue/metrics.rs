@@ -26,6 +26,8 @@ pub struct ProducerMetrics {
     pub pending: u64,
     /// Sent messages whose confirmation has failed.
     pub failed: u64,
+    /// Whether the producer takes part in [group commit](crate::ProducerBuilder::group_commit) now.
+    pub group_commit: bool,
     /// The metrics of the producer's connection to the store.
     pub store: StoreMetrics,
 }
@@ -102,7 +104,7 @@ pub struct StoreMetrics {
 }
 
 impl ProducerMetrics {
-    pub(super) fn new(counts: &MessageCounts, store: &Store) -> Self {
+    pub(super) fn new(counts: &MessageCounts, group_commit: bool, store: &Store) -> Self {
         let MessageCounts {
             sent,
             pending,
@@ -113,6 +115,7 @@ impl ProducerMetrics {
             sent,
             pending,
             failed,
+            group_commit,
             store: StoreMetrics::new(store),
         }
     }

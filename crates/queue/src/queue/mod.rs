@@ -9,14 +9,13 @@
 //! Sending and receiving are cancel safe. They must also make progress if they are cancelled again
 //! and again, because the Python package interrupts its waits to check for signals.
 //!
-//! The types that this module defines may gain fields and variants. The types that it shares with
-//! the frozen low-level API must not: `DataCompression`, `DataEncoding`, `SubscriptionType` and
-//! `Position`. The only types of a dependency in this API are Arrow's, for rows.
+//! The only types of a dependency in this API are Arrow's, for rows.
 
 #[doc(hidden)]
 pub mod command;
 mod consumer;
 mod error;
+mod maintenance;
 mod message;
 mod metrics;
 mod options;
@@ -26,6 +25,7 @@ mod producer_builder;
 mod prometheus;
 mod receipt;
 mod subscription;
+mod transactional;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +33,8 @@ use std::time::Duration;
 use s3mq_rows::Schema;
 
 pub use self::consumer::{ConsumerBuilder, ConsumerControl, QueueConsumer};
-pub(crate) use self::error::Source;
 pub use self::error::{Error, Loss};
+pub use self::maintenance::MaintenanceBuilder;
 pub use self::message::{Message, MessageBatch};
 pub use self::metrics::{ConsumerMetrics, ProducerMetrics, StoreMetrics};
 pub use self::options::QueueBuilder;
@@ -47,9 +47,11 @@ pub use self::receipt::Receipt;
 pub use self::subscription::{
     QueueSubscription, Statistics, SubscriptionBuilder, SubscriptionControl,
 };
+pub use self::transactional::{TransactionalProducer, TransactionalProducerBuilder};
 use crate::consume::options::Start;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
+use crate::error::CoreError;
 use crate::error::ErrorKind;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
@@ -58,6 +60,9 @@ use crate::subscription::{
     delete_subscription, list_subscriptions, seek_position, seek_snapshot, seek_subscription,
     subscription_stats,
 };
+use crate::table::checkpoint::{CheckpointOptions, make_checkpoint, requests_for};
+use crate::table::clean::delete_tables;
+use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::open::open_if_there;
 use crate::table::reading::Reading;
 
@@ -143,6 +148,25 @@ impl Queue {
         ProducerBuilder::new(self.clone())
     }
 
+    /// Returns a builder for a producer that commits its messages together with the program's
+    /// progress, so that each input is processed exactly once. The progress is a number for each of
+    /// these `identifiers`, which must stay the same across restarts.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let mut producer = queue.transactional_producer(["import/lines"]).open().await?;
+    /// producer.send("the first line")?;
+    /// producer.commit([("import/lines", 1)]).await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn transactional_producer(
+        &self,
+        identifiers: impl IntoIterator<Item = impl Into<String>>,
+    ) -> TransactionalProducerBuilder {
+        let identifiers = identifiers.into_iter().map(Into::into).collect();
+        TransactionalProducerBuilder::new(self.producer(), identifiers)
+    }
+
     /// Returns a builder for a consumer that gets all messages and writes nothing to the store.
     ///
     /// ```no_run
@@ -207,6 +231,87 @@ impl Queue {
         Ok(layout.rows().map(|rows| rows.schema.clone()))
     }
 
+    /// The id of the table that is at the queue's path now; `None` if there is no table. A table
+    /// that is deleted and created again gets a new id, and its positions begin again.
+    /// [`QueueConsumer::table_id`] gives the id to save with a consumer's positions.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue, saved: &str) -> Result<(), s3mq_queue::Error> {
+    /// let is_replaced = queue.table_id().await?.as_deref() != Some(saved);
+    /// # Ok(()) }
+    /// ```
+    pub async fn table_id(&self) -> Result<Option<String>, Error> {
+        let lake = self.lake.bound_to_one_table();
+        open_if_there(&lake).await?;
+        Ok(lake.table_id().map(str::to_owned))
+    }
+
+    /// Returns a builder for one round of retention, which expires the messages that are older than
+    /// `retention`. That must be at least 10 s. A producer with [`ProducerBuilder::retention`] runs
+    /// such rounds by itself.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// use std::time::Duration;
+    ///
+    /// queue.maintenance(Duration::from_secs(86_400)).run().await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn maintenance(&self, retention: Duration) -> MaintenanceBuilder {
+        MaintenanceBuilder::new(self.clone(), retention)
+    }
+
+    /// Writes a checkpoint of the latest version, and returns that version. Producers write
+    /// checkpoints by themselves, unless their [`ProducerBuilder::checkpoint_interval`] is 0. Fails
+    /// if s3mq didn't create the table.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let version = queue.checkpoint().await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn checkpoint(&self) -> Result<u64, Error> {
+        let lake = self.lake.bound_to_one_table();
+        let Some(table) = open_if_there(&lake).await? else {
+            return Err(CoreError::NoTable(lake.describe()).into());
+        };
+        let version = table.version;
+        let previous = last_checkpoint(&lake).await?.unwrap_or(0);
+        let options = CheckpointOptions {
+            requests_at_once: requests_for(version.saturating_sub(previous)),
+            ..CheckpointOptions::default()
+        };
+        let (_requests, made) = make_checkpoint(&lake, version, options).await;
+        made?;
+        Ok(version)
+    }
+
+    /// Deletes the queue with its messages and subscriptions. The
+    /// [dead letters](Self::dead_letters) stay, and so does every object that s3mq didn't write.
+    /// Fails if s3mq didn't create the table, and succeeds if the path is empty.
+    ///
+    /// Programs that still use the queue stop with an error, even a bench. An idle consumer may
+    /// need a minute to notice, and this call waits up to 75 s for that.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// queue.dead_letters()?.delete().await?;
+    /// queue.delete().await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn delete(&self) -> Result<(), Error> {
+        match delete_tables(std::slice::from_ref(&self.lake)).await {
+            Err(CoreError::Foreign { .. } | CoreError::ForeignTable(_)) => Err(Error::new(
+                ErrorKind::Unsupported,
+                format!(
+                    "{} has no queue that s3mq created, so nothing was deleted; check the path",
+                    self.url()
+                ),
+            )),
+            deleted => Ok(deleted?),
+        }
+    }
+
     /// The names of the queue's subscriptions.
     ///
     /// ```no_run
@@ -222,8 +327,7 @@ impl Queue {
     }
 
     /// The state of a subscription, as its consumers last saved it. This call caches nothing. For
-    /// repeated calls, use [`QueueSubscription::statistics`] or a
-    /// [`SubscriptionMonitor`](crate::SubscriptionMonitor).
+    /// repeated calls, use [`QueueSubscription::statistics`].
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -298,6 +402,7 @@ impl Queue {
             sent: 0,
             pending: 0,
             failed: 0,
+            group_commit: false,
             store,
         };
         self.registry

@@ -12,7 +12,7 @@ use s3mq_testkit::bucket::{self, Objects};
 use serde_json::Value;
 
 use super::RETENTION;
-use crate::LostFile;
+use crate::command::LostFile;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {

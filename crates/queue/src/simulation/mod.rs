@@ -33,13 +33,14 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
+use crate::command::*;
 use crate::consume::consumer::Consumer;
 use crate::consume::options::ConsumerOptions;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::options::ProducerOptions;
 use crate::produce::producer::Producer;
-use crate::produce::transactional_producer::TransactionalProducer;
+use crate::produce::transactions::{Transaction, TransactionWriter};
 use crate::retention::maintain;
 use crate::storage::{Config, Store};
 use crate::subscription::{
@@ -50,8 +51,6 @@ use crate::table::bench_lock::{lock_out_benches, lock_prefix};
 use crate::table::checkpoint::make_checkpoint;
 use crate::table::clean::delete_tables;
 use crate::table::marker::mark_directory;
-// This brings in the public types that the core uses too. The imports above shadow the released
-// types of the same names.
 use crate::*;
 
 type Bucket = s3mq_testkit::bucket::Bucket<ledger::Ledger>;

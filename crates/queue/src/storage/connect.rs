@@ -23,6 +23,13 @@ use super::{
 };
 
 impl Store {
+    /// Builds the clients with the library's wording of remedies.
+    #[cfg(test)]
+    pub(crate) async fn connect(config: super::Config) -> Result<Self, StoreError> {
+        let wording = |_| None;
+        Self::connect_with(Settings { config, wording }, Arc::default(), None).await
+    }
+
     /// Another connection to the same store, on which `reads` limits and observes the GETs of the
     /// queue's client.
     pub(crate) async fn connect_observed(&self, reads: ObservedReads) -> Result<Self, StoreError> {

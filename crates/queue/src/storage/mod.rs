@@ -76,11 +76,6 @@ pub(crate) use retry::{
 pub use window::allow_wide_windows;
 pub(crate) use window::{KeptBeside, SLOW_TRANSFER, Window};
 
-pub use crate::compat::StorageError;
-pub use crate::compat::storage::{
-    if_match_creates, preflight, preflight_for, round_trips, round_trips_of,
-};
-
 /// A connection to one bucket: the two clients, and the counts of their requests. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Store {

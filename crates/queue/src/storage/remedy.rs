@@ -90,7 +90,7 @@ pub(crate) type Wording = fn(Remedy) -> Option<&'static str>;
 
 impl Remedy {
     pub(crate) fn words(self, wording: Wording) -> &'static str {
-        wording(self).unwrap_or_else(|| self.default_words())
+        wording(self).unwrap_or_else(|| self.library_words())
     }
 
     pub(crate) fn library_words(self) -> &'static str {
@@ -129,6 +129,6 @@ impl Remedy {
 
 impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.default_words())
+        f.write_str(self.library_words())
     }
 }

@@ -52,6 +52,8 @@ pub(super) struct BacklogCount {
     /// The first version that was counted. This is later than the cursors' position if log cleanup
     /// has deleted the version that they point at.
     pub first_version: u64,
+    /// The first version with backlog, of those from which messages were dispatched.
+    oldest_read: Option<u64>,
 }
 
 /// Counts a subscription's backlog in one table, and caches what it has read for the next count.
@@ -64,6 +66,8 @@ pub(super) struct BacklogCounter {
     unread_versions: Range<u64>,
     /// The number of messages in `unread_versions`.
     unread_messages: u64,
+    /// The first of `unread_versions` that has a message, as far as it has been searched for.
+    first_unread: u64,
     /// The table's layout, which is loaded lazily.
     layout: Arc<OnceCell<Layout>>,
     /// Whether versions that remove rows were left out.
@@ -178,9 +182,34 @@ impl BacklogCounter {
 
         for file in self.files.values().flatten() {
             file.count(subscription_type, cursors, &mut counted);
+            if counted.backlog > 0 {
+                counted.oldest_read.get_or_insert(file.first.version);
+            }
         }
         counted.backlog += self.count_unread(&counter, unread..end).await?;
         Ok(counted)
+    }
+
+    /// The version of the oldest message in the last count; `None` if there is no backlog. This
+    /// takes at most one request, and one more for each version without messages that comes first.
+    pub(super) async fn oldest_version(
+        &mut self,
+        lake: &Lake,
+        state: &SubscriptionState,
+        counted: &BacklogCount,
+    ) -> Result<Option<u64>, CoreError> {
+        if counted.backlog == 0 || counted.oldest_read.is_some() {
+            return Ok(counted.oldest_read);
+        }
+        let counter = VersionCounter::new(lake, state, self.layout.clone());
+        let start = self.first_unread.max(self.unread_versions.start);
+        for version in start..self.unread_versions.end {
+            self.first_unread = version;
+            if counter.sum(version..version + 1).await?.messages > 0 {
+                return Ok(Some(version));
+            }
+        }
+        Ok(None)
     }
 
     /// Drops the cached data that a change of the options or of the schema may have outdated.
@@ -233,6 +262,10 @@ impl BacklogCounter {
             Some(messages) => messages,
             None => reader.sum_by_checkpoints(versions.clone()).await?,
         };
+        if versions.start < self.unread_versions.start {
+            // A seek has moved the cursors back.
+            self.first_unread = versions.start;
+        }
         self.unread_versions = versions;
         self.unread_messages = messages;
         Ok(messages)

@@ -74,21 +74,30 @@ pub use messages::Messages;
 pub use stats::SubscriptionStats;
 pub(crate) use stats::{SubscriptionMonitor, subscription_stats};
 
-/// The options of a subscription. [`crate::SubscriptionOptions`] documents the public fields.
+/// The options of a subscription.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct SubscriptionOptions {
+    /// The type of the subscription. It can't be changed later.
     pub subscription_type: SubscriptionType,
+    /// How the table is read; `start` is where a new subscription begins.
     pub consumer: ConsumerOptions,
+    /// How long the messages of a crashed or frozen consumer stay reserved for it.
     pub lease: Duration,
+    /// The longest time between two saves of acknowledgements; never more than a third of `lease`.
     pub ack_interval: Duration,
+    /// The delay before refused messages are redelivered.
     pub nack_delay: Duration,
     /// If set, `nack_delay` doubles with each delivery up to this limit.
     pub max_backoff: Option<Duration>,
+    /// How long a handler may keep a message before it is redelivered; `None` for no limit.
     pub ack_timeout: Option<Duration>,
+    /// How often a message is redelivered before it becomes a dead letter; `None` for no limit.
     pub max_redeliveries: Option<u32>,
+    /// The limit on gaps between acknowledged messages. Above it, no new messages are delivered.
     pub max_ack_holes: usize,
+    /// The most messages in one delivery.
     pub max_entries: usize,
+    /// The most bytes in one delivery. A larger message is delivered alone.
     pub max_read_bytes: usize,
 }
 

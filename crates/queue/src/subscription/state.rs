@@ -93,7 +93,7 @@ fn is_zero(count: &u64) -> bool {
 ///
 /// - `slotsOfRows` locks out releases without support for typed rows. They would save the state
 ///   without `key` and `has_rows` before they refused the table.
-/// - `slotsOfChosenRows` locks out 0.1.4, whose low-level API would read the table as bytes.
+/// - `slotsOfChosenRows` locks out 0.1.4, which would read the table as bytes.
 /// - `slotsInSnapshotByTime` locks out releases up to 0.1.5, which can't order a snapshot by time.
 impl Serialize for SubscriptionState {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -376,8 +376,6 @@ impl SubscriptionState {
         let differs = match reading.content {
             Content::Rows => reading.rows_are_chosen && !self.has_rows && self.has_chosen_content(),
             Content::Whole => false,
-            // For compatibility, the low-level API must report any table of typed rows as
-            // `Unsupported`.
             Content::Bytes if self.has_rows => {
                 let reason = format!(
                     "the subscription `{name}` was created to deliver rows; open it for rows"

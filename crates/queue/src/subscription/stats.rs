@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 
 use super::SubscriptionType;
-use super::backlog::BacklogCounter;
+use super::backlog::{BacklogCount, BacklogCounter};
 use super::binding::corrected_state;
 use super::cursor::Cursor;
 use super::directory::{SavedSubscription, check_markers, count_unassigned, read};
@@ -29,6 +29,9 @@ pub struct SubscriptionStats {
     pub backlog: u64,
     /// Messages of the backlog that were dispatched to a handler.
     pub unacknowledged: u64,
+    /// The seconds since the oldest message of the backlog was committed; `None` without a backlog.
+    /// The messages of a snapshot count from the snapshot's version.
+    pub oldest_unacknowledged_seconds: Option<u64>,
     /// All messages before this position are acknowledged.
     pub mark_delete_position: Position,
     /// No message from here on was dispatched.
@@ -64,6 +67,14 @@ pub(crate) struct SubscriptionMonitor {
     has_whole_markers: bool,
 }
 
+/// Statistics without the age of the backlog, and what finding that age takes.
+struct CountedState {
+    stats: SubscriptionStats,
+    /// The saved state, as it applies to the current table.
+    state: SubscriptionState,
+    counted: BacklogCount,
+}
+
 impl SubscriptionMonitor {
     /// Creates a monitor. Sends no request.
     pub(crate) fn new(lake: &Lake, name: SubscriptionName) -> Self {
@@ -83,7 +94,13 @@ impl SubscriptionMonitor {
         Box::pin(async move {
             let mut saved = read(&self.lake, &self.name).await?;
             saved.consumers += count_unassigned(&self.lake, &self.name, &saved.state).await?;
-            self.stats_of(saved).await
+            let CountedState {
+                mut stats,
+                state,
+                counted,
+            } = self.count(saved).await?;
+            stats.oldest_unacknowledged_seconds = self.oldest_seconds(&state, &counted).await?;
+            Ok(stats)
         })
     }
 
@@ -103,11 +120,11 @@ impl SubscriptionMonitor {
     pub(crate) fn backlog(&mut self) -> BoxFuture<'_, Result<u64, CoreError>> {
         Box::pin(async move {
             let saved = read(&self.lake, &self.name).await?;
-            Ok(self.stats_of(saved).await?.backlog)
+            Ok(self.count(saved).await?.stats.backlog)
         })
     }
 
-    async fn stats_of(&mut self, saved: SavedSubscription) -> Result<SubscriptionStats, CoreError> {
+    async fn count(&mut self, saved: SavedSubscription) -> Result<CountedState, CoreError> {
         let mut state = saved.state;
         let lake = &self.lake;
         let name = &self.name;
@@ -133,11 +150,12 @@ impl SubscriptionMonitor {
             self.warn_if_lost(mark_delete_position, counted.first_version)
                 .await?;
         }
-        Ok(SubscriptionStats {
+        let stats = SubscriptionStats {
             name: self.name.clone(),
             subscription_type: state.subscription_type,
             backlog: counted.backlog,
             unacknowledged: counted.dispatched,
+            oldest_unacknowledged_seconds: None,
             mark_delete_position,
             read_position: state.read_until(),
             versions_behind: counted
@@ -146,7 +164,31 @@ impl SubscriptionMonitor {
             ack_holes: cursors.values().map(Cursor::holes).sum(),
             held_by: saved.holder,
             consumers: saved.consumers,
+        };
+        Ok(CountedState {
+            stats,
+            state,
+            counted,
         })
+    }
+
+    /// The age of the oldest message in a count, by the store's clock.
+    async fn oldest_seconds(
+        &mut self,
+        state: &SubscriptionState,
+        counted: &BacklogCount,
+    ) -> Result<Option<u64>, CoreError> {
+        let lake = &self.lake;
+        let Some(version) = self.backlog.oldest_version(lake, state, counted).await? else {
+            return Ok(None);
+        };
+        let entry = lake.read_backlog_entry(version).await?;
+        if entry.bytes.is_none() {
+            // Retention has deleted the version since the count.
+            return Ok(None);
+        }
+        let age_ms = lake.store().now_ms() - entry.earliest_ms();
+        Ok(Some(u64::try_from(age_ms / 1_000).unwrap_or(0)))
     }
 
     /// Warns if unacknowledged messages have expired. Otherwise a subscription whose backlog has

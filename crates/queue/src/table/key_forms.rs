@@ -12,6 +12,8 @@ use crate::storage::PREFLIGHT;
 pub(crate) const MARKER: &str = "_s3mq/marker.json";
 /// The lease of the process that maintains the table or backs it up (`maintenance_lease`).
 pub(crate) const MAINTAINER: &str = "_s3mq/maintainer.json";
+/// The leases of transactional producers, each named by a number (`producer_lease`).
+pub(super) const PRODUCER_LEASES: &str = "_s3mq/producers/";
 pub(super) const BENCH_LOCK: &str = ".s3mq-bench.lock";
 
 /// Who may own an object, judging by the form of its key.
@@ -80,8 +82,14 @@ fn is_state_object(name: &str) -> bool {
     let key = format!("_s3mq/{name}");
     [MARKER, MAINTAINER, CLEANED].contains(&key.as_str())
         || is_of_subscription(name)
+        || is_producer_lease(&key)
         || name.strip_prefix("index/").is_some_and(is_number)
         || name.strip_prefix("data-").is_some_and(is_number)
+}
+
+/// Whether a key, relative to a table's directory, is the lease of a transactional producer.
+pub(super) fn is_producer_lease(key: &str) -> bool {
+    key.strip_prefix(PRODUCER_LEASES).is_some_and(is_number)
 }
 
 fn is_number(text: &str) -> bool {

@@ -39,6 +39,7 @@ pub(crate) mod open;
 pub(crate) mod open_to_append;
 mod own_files;
 pub(crate) mod ownership;
+pub(crate) mod producer_lease;
 pub(crate) mod proposal;
 mod provenance;
 pub(crate) mod reading;

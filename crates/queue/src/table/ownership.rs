@@ -344,6 +344,7 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
 /// after the table is gone.
 fn may_outlive_table(key: &str) -> bool {
     [MAINTAINER, CLEANED].contains(&key)
+        || super::key_forms::is_producer_lease(key)
         || table_of_announced(key).is_some()
         || key.strip_prefix("_s3mq/").is_some_and(is_of_subscription)
 }

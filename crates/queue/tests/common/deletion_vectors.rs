@@ -1,6 +1,6 @@
 //! A table in which a deletion vector marks rows as deleted.
 
-use s3mq_queue::Lake;
+use s3mq_queue::Queue;
 use serde_json::{Value, json};
 
 use super::TestStore;
@@ -52,7 +52,7 @@ pub fn deletion(mut add: Value, vector: Value) -> [Value; 2] {
 pub async fn table(
     store: &TestStore,
     has_stats: bool,
-    vector: impl Fn(&Lake) -> Value,
+    vector: impl Fn(&Queue) -> Value,
 ) -> Foreign<'_> {
     let mut table = Foreign::new(store, plain(&orders())).await;
     let mut add = table.store_rows(&orders(), (0..10).map(order)).await;

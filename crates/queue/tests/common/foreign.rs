@@ -6,7 +6,8 @@ use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use object_store::path::Path;
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
-use s3mq_queue::{Consumer, Lake, LostFile, Received};
+use s3mq_queue::command::{LostFile, Received};
+use s3mq_queue::{Queue, QueueConsumer};
 
 use super::TestStore;
 use super::rows::file;
@@ -39,13 +40,13 @@ pub fn plain(texts: &[String]) -> Vec<u8> {
 }
 
 /// Stores a file in the table's directory. Special characters in `name` are not escaped.
-pub async fn put_file(store: &TestStore, table: &impl TableLocation, name: &str, bytes: Vec<u8>) {
+pub async fn put_file(store: &TestStore, table: &Queue, name: &str, bytes: Vec<u8>) {
     let key = Path::parse(format!("{}/{name}", prefix(table))).unwrap();
     put_bytes(store, &key, bytes).await;
 }
 
 /// A table of another writer with these columns.
-pub async fn foreign(store: &TestStore, name: &str, fields: &[(&str, &str)]) -> Lake {
+pub async fn foreign(store: &TestStore, name: &str, fields: &[(&str, &str)]) -> Queue {
     let lake = lake(store, name);
     let first_entry = table(PLAIN_PROTOCOL, fields, "[]", "{}");
     put(store, &entry(&lake, 0), &first_entry).await;
@@ -53,7 +54,7 @@ pub async fn foreign(store: &TestStore, name: &str, fields: &[(&str, &str)]) -> 
 }
 
 /// Expects a batch next. Returns its messages, and how many nulls were left out.
-pub async fn batch(consumer: &mut Consumer) -> (Vec<String>, u64) {
+pub async fn batch(consumer: &mut QueueConsumer) -> (Vec<String>, u64) {
     match next(consumer).await.unwrap() {
         Received::Batch(batch) => {
             let texts = batch
@@ -66,7 +67,7 @@ pub async fn batch(consumer: &mut Consumer) -> (Vec<String>, u64) {
 }
 
 /// Expects the report of a lost file next.
-pub async fn lost(consumer: &mut Consumer) -> LostFile {
+pub async fn lost(consumer: &mut QueueConsumer) -> LostFile {
     match next(consumer).await.unwrap() {
         Received::Lost(lost) => lost,
         other => panic!("{other:?}"),

@@ -18,18 +18,6 @@ pub const DEADLINE: Duration = Duration::from_secs(60);
 /// The protocol of a table without features.
 pub const PLAIN_PROTOCOL: &str = r#"{"minReaderVersion":1,"minWriterVersion":2}"#;
 
-/// The location of a table, in the type of either API.
-pub trait TableLocation {
-    /// Returns `s3://BUCKET/PATH`.
-    fn table_url(&self) -> String;
-}
-
-impl TableLocation for Queue {
-    fn table_url(&self) -> String {
-        self.url()
-    }
-}
-
 impl TestStore {
     pub async fn get(&self, key: &Path) -> Bytes {
         let object = self.store.objects().get(key).await.unwrap();
@@ -52,30 +40,30 @@ impl TestStore {
 }
 
 /// The table's path within its bucket.
-pub fn prefix(table: &impl TableLocation) -> String {
-    let url = table.table_url();
+pub fn prefix(table: &Queue) -> String {
+    let url = table.url();
     let bucket_and_path = url.strip_prefix("s3://").unwrap();
     let (_bucket, path) = bucket_and_path.split_once('/').unwrap();
     path.to_owned()
 }
 
 /// The key of an object in the table's directory.
-pub fn key_in(table: &impl TableLocation, name: &str) -> Path {
+pub fn key_in(table: &Queue, name: &str) -> Path {
     Path::from(format!("{}/{name}", prefix(table)))
 }
 
 /// The key of an object in the table's log.
-pub fn log_key(table: &impl TableLocation, name: &str) -> Path {
+pub fn log_key(table: &Queue, name: &str) -> Path {
     key_in(table, &format!("_delta_log/{name}"))
 }
 
 /// The key of a version's log entry.
-pub fn entry(table: &impl TableLocation, version: u64) -> Path {
+pub fn entry(table: &Queue, version: u64) -> Path {
     log_key(table, &format!("{version:020}.json"))
 }
 
 /// The key of a version's checkpoint, if that checkpoint is a single file.
-pub fn checkpoint_key(table: &impl TableLocation, version: u64) -> Path {
+pub fn checkpoint_key(table: &Queue, version: u64) -> Path {
     log_key(table, &format!("{version:020}.checkpoint.parquet"))
 }
 
@@ -88,14 +76,14 @@ pub async fn put_bytes(store: &TestStore, key: &Path, body: impl Into<PutPayload
 }
 
 /// The keys of the table's Parquet files, including its checkpoints.
-pub async fn data_files(store: &TestStore, table: &impl TableLocation) -> Vec<Path> {
+pub async fn data_files(store: &TestStore, table: &Queue) -> Vec<Path> {
     let mut keys = store.keys_below(&Path::from(prefix(table))).await;
     keys.retain(|key| key.as_ref().ends_with(".parquet"));
     keys
 }
 
 /// Deletes the entries of these versions, as a cleanup of the log does.
-pub async fn clean(store: &TestStore, table: &impl TableLocation, versions: Range<u64>) {
+pub async fn clean(store: &TestStore, table: &Queue, versions: Range<u64>) {
     for version in versions {
         store.delete(&entry(table, version)).await;
     }

@@ -8,13 +8,12 @@ use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
 use s3mq_queue::rows::{RowBuilder, Schema};
 use s3mq_queue::{
-    Lake, Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder, QueueConsumer,
-    QueueSubscription,
+    Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder, QueueConsumer, QueueSubscription,
 };
 use serde_json::{Value, json};
 
 use super::TestStore;
-use super::objects::{DEADLINE, TableLocation, entry, key_in, prefix, put, put_bytes};
+use super::objects::{DEADLINE, entry, key_in, put, put_bytes};
 use super::streams::lake;
 
 /// Delta's form of a struct with these nullable fields.
@@ -41,13 +40,13 @@ pub fn schema(json: &Value) -> Schema {
 }
 
 /// Opens the table's queue as a program does, with a connection of its own.
-pub async fn queue(store: &TestStore, table: &impl TableLocation) -> Queue {
+pub async fn queue(store: &TestStore, table: &Queue) -> Queue {
     queue_builder(store, table).open().await.unwrap()
 }
 
-pub fn queue_builder(store: &TestStore, table: &impl TableLocation) -> QueueBuilder {
+pub fn queue_builder(store: &TestStore, table: &Queue) -> QueueBuilder {
     let variables: BTreeMap<_, _> = store.environment().into_iter().collect();
-    Queue::builder(&table.table_url())
+    Queue::builder(&table.url())
         .option("endpoint_url", &variables["MINIO_S3_ENDPOINT"])
         .option("AWS_ACCESS_KEY_ID", &variables["MINIO_S3_ACCESS_KEY"])
         .option(
@@ -101,7 +100,7 @@ pub async fn refusal(builder: ProducerBuilder) -> String {
 /// Another writer's table, which a test writes action by action.
 pub struct Foreign<'a> {
     store: &'a TestStore,
-    pub lake: Lake,
+    pub lake: Queue,
     next_version: u64,
 }
 
@@ -112,11 +111,7 @@ impl<'a> Foreign<'a> {
     }
 
     /// Creates a table at this location, with the lowest protocol that `metadata` needs.
-    pub async fn create(
-        store: &'a TestStore,
-        location: impl TableLocation,
-        metadata: Value,
-    ) -> Self {
+    pub async fn create(store: &'a TestStore, lake: Queue, metadata: Value) -> Self {
         let properties = &metadata["metaData"]["configuration"];
         let protocol = if properties.get("delta.columnMapping.mode").is_some() {
             json!({ "minReaderVersion": 2, "minWriterVersion": 5 })
@@ -124,7 +119,6 @@ impl<'a> Foreign<'a> {
             json!({ "minReaderVersion": 1, "minWriterVersion": 2 })
         };
 
-        let lake = Lake::new(&store.store, prefix(&location).parse().unwrap()).unwrap();
         let mut table = Self {
             store,
             lake,

@@ -1,13 +1,13 @@
-//! Sending and receiving through the frozen API, for the suite `compat` and for the tests of the
-//! `s3mq` command. The queue's other tests use `simulated/support`.
+//! Sending and receiving whole batches with their sequence numbers, as the roles of a bench do. The
+//! tests of the queue itself use `simulated/support`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Notice, Poll, Producer, ProducerEpoch, ProducerOptions,
-    QueueError, Received,
+use s3mq_queue::command::{
+    Batch, ConsumerOptions, Notice, PacedProducer, Poll, ProducerEpoch, ProducerOptions, Received,
 };
+use s3mq_queue::{Error, Queue, QueueConsumer};
 use tokio::sync::mpsc;
 
 pub use super::objects::*;
@@ -16,40 +16,36 @@ use super::{TestStore, fresh_path};
 /// The messages of each producer epoch, with their sequence numbers.
 pub type MessagesByEpoch = BTreeMap<ProducerEpoch, Vec<(i64, String)>>;
 
-impl TableLocation for Lake {
-    fn table_url(&self) -> String {
-        self.describe()
-    }
-}
-
 /// A new location for a table, whose path contains `name`.
-pub fn lake(store: &TestStore, name: &str) -> Lake {
-    Lake::new(&store.store, fresh_path(name).parse().unwrap()).unwrap()
+pub fn lake(store: &TestStore, name: &str) -> Queue {
+    Queue::at(&store.store, fresh_path(name).parse().unwrap()).unwrap()
 }
 
 /// The same table, for a test that counts requests or data files: on a busy machine, hedges add to
 /// both.
-pub fn unhedged(lake: &Lake) -> Lake {
+pub fn unhedged(lake: &Queue) -> Queue {
     let store = lake.store().clone().with_hedging(false);
-    Lake::new(&store, prefix(lake).parse().unwrap()).unwrap()
+    Queue::at(&store, prefix(lake).parse().unwrap()).unwrap()
 }
 
 /// The options of a consumer that finds new versions quickly.
 pub fn options() -> ConsumerOptions {
-    ConsumerOptions {
-        poll: Poll::Adaptive {
-            expected: Duration::from_millis(20),
-        },
-        ..ConsumerOptions::default()
-    }
+    let mut options = ConsumerOptions::default();
+    options.poll = Poll::Adaptive {
+        expected: Duration::from_millis(20),
+    };
+    options
 }
 
-pub async fn producer(lake: &Lake, producer_id: i32) -> Producer {
-    let options = ProducerOptions {
-        producer_id,
-        ..ProducerOptions::default()
-    };
-    Producer::open(lake, options).await.unwrap()
+pub async fn open_with(lake: &Queue, options: ProducerOptions) -> Result<PacedProducer, Error> {
+    let interval = options.group_commit.unwrap_or(Duration::from_secs(1));
+    PacedProducer::open(lake, options, interval).await
+}
+
+pub async fn producer(lake: &Queue, producer_id: i32) -> PacedProducer {
+    let mut options = ProducerOptions::default();
+    options.producer_id = producer_id;
+    open_with(lake, options).await.unwrap()
 }
 
 /// The ten messages of the batch with this number, such as `3.0` to `3.9`.
@@ -58,20 +54,22 @@ fn numbered_batch(number: usize) -> Batch {
 }
 
 /// Sends batches of ten messages, and the end of the stream. Batches may share a commit.
-pub async fn send(lake: &Lake, producer_id: i32, batches: usize) -> ProducerEpoch {
+pub async fn send(lake: &Queue, producer_id: i32, batches: usize) -> ProducerEpoch {
     let mut producer = producer(lake, producer_id).await;
     for batch in 0..batches {
         producer.append(numbered_batch(batch)).await.unwrap();
     }
-    let epoch = producer.epoch();
-    let totals = producer.finish().await.unwrap();
-    assert_eq!(totals.messages, batches as u64 * 10);
-    epoch
+    producer.close().await.unwrap();
+    assert_eq!(producer.totals.borrow().messages, batches as u64 * 10);
+    producer.epoch
 }
 
 /// Receives until this many streams have ended, or a file is lost. Returns the messages, and the
 /// report of the lost file if there is one.
-pub async fn receive(consumer: &mut Consumer, ends: usize) -> (MessagesByEpoch, Vec<Received>) {
+pub async fn receive(
+    consumer: &mut QueueConsumer,
+    ends: usize,
+) -> (MessagesByEpoch, Vec<Received>) {
     let mut streams = MessagesByEpoch::new();
     let mut ended = 0;
     while ended < ends {
@@ -94,14 +92,14 @@ pub async fn receive(consumer: &mut Consumer, ends: usize) -> (MessagesByEpoch, 
     (streams, Vec::new())
 }
 
-pub async fn next(consumer: &mut Consumer) -> Result<Received, QueueError> {
-    tokio::time::timeout(DEADLINE, consumer.next())
-        .await
-        .expect("nothing came in time")
+pub async fn next(consumer: &mut QueueConsumer) -> Result<Received, Error> {
+    let received = tokio::time::timeout(DEADLINE, consumer.receive_stamped()).await;
+    let received = received.expect("nothing came in time")?;
+    Ok(received.expect("the log was checked"))
 }
 
 /// Receives until the consumer fails.
-pub async fn error_of(consumer: &mut Consumer) -> QueueError {
+pub async fn error_of(consumer: &mut QueueConsumer) -> Error {
     loop {
         if let Err(error) = next(consumer).await {
             return error;
@@ -110,19 +108,17 @@ pub async fn error_of(consumer: &mut Consumer) -> QueueError {
 }
 
 /// Opens a producer that makes no checkpoints, and also returns the receiver of its notices.
-pub async fn telling(lake: &Lake) -> (Producer, mpsc::UnboundedReceiver<Notice>) {
+pub async fn telling(lake: &Queue) -> (PacedProducer, mpsc::UnboundedReceiver<Notice>) {
     let (sender, notices) = mpsc::unbounded_channel();
-    let options = ProducerOptions {
-        checkpoint_interval: 0,
-        notices: Some(sender),
-        ..ProducerOptions::default()
-    };
-    (Producer::open(lake, options).await.unwrap(), notices)
+    let mut options = ProducerOptions::default();
+    options.checkpoint_interval = 0;
+    options.notices = Some(sender);
+    (open_with(lake, options).await.unwrap(), notices)
 }
 
 /// Appends batches of ten messages, each a commit of its own.
 pub async fn append_one_by_one(
-    producer: &mut Producer,
+    producer: &mut PacedProducer,
     notices: &mut mpsc::UnboundedReceiver<Notice>,
     batches: usize,
 ) {
@@ -133,11 +129,11 @@ pub async fn append_one_by_one(
 }
 
 /// Sends like [`send`], with a version for each batch.
-pub async fn send_each(lake: &Lake, batches: usize) -> ProducerEpoch {
+pub async fn send_each(lake: &Queue, batches: usize) -> ProducerEpoch {
     let (mut producer, mut notices) = telling(lake).await;
     append_one_by_one(&mut producer, &mut notices, batches).await;
-    let epoch = producer.epoch();
-    producer.finish().await.unwrap();
+    let epoch = producer.epoch;
+    producer.close().await.unwrap();
     epoch
 }
 

@@ -14,6 +14,7 @@ use crate::history::*;
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Feature {
     GroupCommit,
+    Team,
     BusyProducers,
     Distance,
     LargeMessages,
@@ -34,8 +35,9 @@ enum Feature {
 
 /// The share of the histories that have each feature. A feature is rare if it is slow to simulate,
 /// or if it excuses the queue from many promises.
-const FEATURES: [(Feature, f64); 17] = [
+const FEATURES: [(Feature, f64); 18] = [
     (Feature::GroupCommit, 0.4),
+    (Feature::Team, 0.2),
     (Feature::BusyProducers, 0.06),
     (Feature::Distance, 0.5),
     (Feature::LargeMessages, 0.1),
@@ -185,6 +187,9 @@ impl Draw {
         }
 
         let mut processes: Vec<_> = roles.into_iter().map(|role| self.process(role)).collect();
+        if self.has(Feature::Team) {
+            self.add_team(&mut processes);
+        }
         processes.sort_by_key(|process| process.starts_at);
         processes
     }
@@ -210,7 +215,7 @@ impl Draw {
 
         for _ in 0..self.random.random_range(0..3) {
             let quiet = Producer {
-                group_commit: self.has(Feature::GroupCommit),
+                group_commit: self.group_commit(1.0),
                 silence: idle,
                 bursts: Bursts::Count(3),
                 ..Producer::default()
@@ -264,7 +269,7 @@ impl Draw {
         }
         let has_large = self.has(Feature::LargeMessages) && self.random.random();
         Producer {
-            group_commit: self.has(Feature::GroupCommit) && self.random.random_bool(0.8),
+            group_commit: self.group_commit(0.8),
             runs_retention: self.has(Feature::Expiry) && self.random.random(),
             interval: self.one_of(&[100, 500, 2_000]) * MILLISECOND,
             silence: Duration::ZERO,
@@ -277,9 +282,38 @@ impl Draw {
         }
     }
 
+    /// With the feature, group commit is turned on with this `chance`, and otherwise off. Without the
+    /// feature, the producer chooses.
+    fn group_commit(&mut self, chance: f64) -> Option<bool> {
+        if !self.has(Feature::GroupCommit) {
+            return None;
+        }
+        Some(self.random.random_bool(chance))
+    }
+
+    /// Producers that send in every interval, so that those without an option join a group. They
+    /// begin at about the same time, and end one after another.
+    fn add_team(&mut self, processes: &mut Vec<Process>) {
+        let interval = self.one_of(&[100, 100, 500]) * MILLISECOND;
+        let starts_at = self.time(0..6_000);
+        for _ in 0..self.random.random_range(2..=5) {
+            let member = Producer {
+                group_commit: self.one_of(&[None, None, None, None, Some(false), Some(true)]),
+                interval,
+                bursts: Bursts::Count(self.one_of(&[8, 15, 25])),
+                keys: self.one_of(&[0, 3]),
+                ending: self.one_of(&self.endings.clone()),
+                ..Producer::default()
+            };
+            let mut process = self.process(Role::Producer(member));
+            process.starts_at = starts_at + self.time(0..500);
+            processes.push(process);
+        }
+    }
+
     fn busy_producer(&mut self) -> Producer {
         Producer {
-            group_commit: self.has(Feature::GroupCommit) && self.random.random(),
+            group_commit: self.group_commit(0.5),
             interval: self.one_of(&[20, 50, 100, 100]) * MILLISECOND,
             bursts: Bursts::WhileOthersWrite,
             ..Producer::default()

@@ -80,7 +80,8 @@ pub(crate) struct Backup {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Producer {
-    pub group_commit: bool,
+    /// `None` lets the producer choose.
+    pub group_commit: Option<bool>,
     pub runs_retention: bool,
     /// The commit interval.
     pub interval: Duration,
@@ -268,7 +269,7 @@ impl Default for History {
 impl Default for Producer {
     fn default() -> Self {
         Self {
-            group_commit: false,
+            group_commit: None,
             runs_retention: false,
             interval: SECOND,
             silence: Duration::ZERO,

@@ -306,7 +306,7 @@ fn a_cleaned_queue_outlives_its_newest_checkpoint() {
 
 #[test]
 fn neither_a_quiet_nor_a_new_producer_reads_what_others_have_committed() {
-    for group_commit in [false, true] {
+    for group_commit in [None, Some(false), Some(true)] {
         assert_promises_hold(&History {
             checkpoint_interval: None,
             ..history([
@@ -348,7 +348,7 @@ fn a_dropped_message_holds_up_no_other_key_after_a_restart() {
     ]));
 }
 
-fn quiet_producer(group_commit: bool) -> Role {
+fn quiet_producer(group_commit: Option<bool>) -> Role {
     Role::Producer(Producer {
         group_commit,
         interval: SECOND,
@@ -376,7 +376,7 @@ fn a_quiet_producer_commits_while_a_round_cleans_the_log() {
         assert_promises_hold(&History {
             retention: HOUR / 2,
             ..history([
-                far(0, quiet_producer(false)),
+                far(0, quiet_producer(Some(false))),
                 at(20, commits(3)),
                 at(30, round()),
                 cleanup,
@@ -389,7 +389,7 @@ fn a_quiet_producer_commits_while_a_round_cleans_the_log() {
 fn a_quiet_member_of_a_group_commit_may_be_slow_to_open_a_cleaned_log() {
     let very_far = Process {
         round_trip: 600 * MILLISECOND,
-        ..at(0, quiet_producer(true))
+        ..at(0, quiet_producer(Some(true)))
     };
     assert_promises_hold(&History {
         retention: HOUR / 2,

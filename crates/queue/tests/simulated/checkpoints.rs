@@ -6,9 +6,9 @@ use arrow_select::concat::concat_batches;
 use object_store::ObjectStoreExt;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::file::properties::WriterProperties;
-use s3mq_queue::command::ProducerSettings;
+use s3mq_queue::command::{Checkpoint, CheckpointOutcome, Notice, ProducerOptions, Received};
 use s3mq_queue::storage::Purpose;
-use s3mq_queue::{Checkpoint, CheckpointOutcome, Notice, Queue, Received, StartAt};
+use s3mq_queue::{Queue, StartAt};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -29,7 +29,7 @@ on_every_store!(
 
 /// Opens a producer that makes a checkpoint every `interval` versions.
 async fn checkpointing(queue: &Queue, interval: u64) -> ReportingProducer {
-    let mut settings = ProducerSettings::default();
+    let mut settings = ProducerOptions::default();
     settings.checkpoint_interval = interval;
     ReportingProducer::open(queue, settings).await
 }

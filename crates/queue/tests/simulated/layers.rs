@@ -1,5 +1,5 @@
-//! Each module of the crate imports only from lower layers, so there is no cycle between them, and
-//! none uses `compat`. Unit tests are exempt.
+//! Each module of the crate imports only from lower layers, so there is no cycle between them.
+//! Unit tests are exempt.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ const LAYERS: &[&[&str]] = &[
     &["subscription"],
     &["retention", "backup"],
     &["queue"],
-    &["lib", "compat", "fixtures", "fuzz", "simulation"],
+    &["lib", "fixtures", "fuzz", "simulation"],
 ];
 
 /// The parts of `subscription`, from the bottom up.
@@ -29,17 +29,6 @@ const SUBSCRIPTION: &[&[&str]] = &[
     &["dead_letters"],
     &["consumer", "manage", "marks", "stats"],
     &["export"],
-];
-
-/// Names of `compat` that can be reached without importing it.
-const RELEASED: [&str; 7] = [
-    "QueueError",
-    "StorageError",
-    "SubscriptionError",
-    "LeaseError",
-    "set_wording",
-    ".obstacle()",
-    "preflight_for",
 ];
 
 fn layer(module: &str) -> Option<usize> {
@@ -67,19 +56,11 @@ fn module_path<'a>(root: &Path, file: &'a Path) -> Vec<&'a str> {
         .collect()
 }
 
-/// The lines of code, without the re-exports of `compat`. `storage` is a public module, so it
-/// passes on what was released under its path.
+/// The lines of code, without those that are comments.
 fn code(source: &str) -> impl Iterator<Item = &str> {
-    let mut code = Vec::new();
-    let mut is_in_re_export = false;
-    for line in source.lines() {
-        if is_in_re_export || line.starts_with("pub use crate::compat::") {
-            is_in_re_export = !line.ends_with(';');
-        } else if !line.trim_start().starts_with("//") {
-            code.push(line);
-        }
-    }
-    code.into_iter()
+    source
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//"))
 }
 
 /// The names at the crate's root that a module uses. The module is `depth` levels below the root.
@@ -119,8 +100,6 @@ fn imports_point_downwards() {
             continue;
         }
         let source = fs::read_to_string(&file).unwrap();
-        let released = code(&source).find(|line| RELEASED.iter().any(|name| line.contains(name)));
-        assert_eq!(released, None, "{file:?} uses a name of `compat`");
         for import in imports(&source, modules.len()) {
             // The simulation is compiled only for tests.
             let is_exempt = import == modules[0] || import == "simulation";

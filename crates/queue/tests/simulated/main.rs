@@ -1,17 +1,19 @@
 //! The queue through `Queue`, in the simulated world. The ignored variants of some tests run on
-//! MinIO. Only `compat` tests the frozen API.
+//! MinIO.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 #[macro_use]
 #[path = "../common/mod.rs"]
 mod common;
+mod administration;
+mod batches;
 mod cancellation;
 mod checkpoints;
-mod compat;
 mod faults;
 mod front_door;
 mod heavy;
 mod layers;
+mod leases;
 mod old_queues;
 mod queue;
 mod reading;
@@ -20,3 +22,4 @@ mod rows;
 mod short_jobs;
 mod subscription;
 mod support;
+mod transactions;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use s3mq_queue::command::ProducerSettings;
-use s3mq_queue::{DataEncoding, ErrorKind, LostFile, Queue, QueueProducer, Received, StartAt};
+use s3mq_queue::command::{LostFile, ProducerOptions, Received};
+use s3mq_queue::{DataEncoding, ErrorKind, Queue, QueueProducer, StartAt};
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -107,7 +107,7 @@ async fn eight_producers_lose_and_double_nothing(store: &TestStore) {
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Sends a batch in each interval. All producers send at the same instants.
-async fn send_steadily(queue: Queue, settings: ProducerSettings, batches: usize) -> ProducerReport {
+async fn send_steadily(queue: Queue, settings: ProducerOptions, batches: usize) -> ProducerReport {
     let mut producer = ReportingProducer::open(&queue, settings).await;
     for number in 0..batches {
         producer.append(number).await;
@@ -118,14 +118,14 @@ async fn send_steadily(queue: Queue, settings: ProducerSettings, batches: usize)
 }
 
 /// The settings of a producer that commits by itself.
-fn alone(producer_id: i32) -> ProducerSettings {
-    let mut settings = ProducerSettings::default();
+fn alone(producer_id: i32) -> ProducerOptions {
+    let mut settings = ProducerOptions::default();
     settings.producer_id = producer_id;
     settings
 }
 
 /// The settings of a producer with group commit.
-fn in_group(producer_id: i32) -> ProducerSettings {
+fn in_group(producer_id: i32) -> ProducerOptions {
     let mut settings = alone(producer_id);
     settings.group_commit = Some(INTERVAL);
     settings

@@ -1,6 +1,7 @@
 //! What expires and what stays, on every store.
 
-use s3mq_queue::{ErrorKind, Queue, Received, Remedy, RetentionOptions};
+use s3mq_queue::command::{Received, RetentionOptions};
+use s3mq_queue::{ErrorKind, Queue, Remedy};
 use serde_json::Value;
 
 use crate::common::TestStore;

@@ -10,8 +10,7 @@ pub(super) const MIN_PAUSE: Duration = Duration::from_micros(50);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Poll {
     /// Learns the interval of the commits, and requests each at about the time when it is due.
-    /// Notifications of the store take the place of most polls, unless
-    /// [`crate::Lake::without_notifications`] turns them off.
+    /// Notifications of the store take the place of most polls, unless they are turned off.
     Adaptive {
         /// The interval to begin with: the producers' commit interval.
         expected: Duration,

@@ -41,16 +41,6 @@ pub enum StartAt {
 }
 
 /// A [`StartAt`] that was resolved against a table's log.
-///
-/// ```no_run
-/// # async fn f(lake: s3mq_queue::Lake) -> Result<(), s3mq_queue::QueueError> {
-/// use std::time::Duration;
-/// use s3mq_queue::StartAt;
-///
-/// let resolved = StartAt::Age(Duration::from_secs(3600)).resolve(&lake).await?;
-/// println!("the last hour begins at {:?}", resolved.start);
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ResolvedStart {
@@ -61,18 +51,6 @@ pub struct ResolvedStart {
 }
 
 /// The oldest version of a log that doesn't go back to the requested time.
-///
-/// ```no_run
-/// # async fn f(lake: s3mq_queue::Lake) -> Result<(), s3mq_queue::QueueError> {
-/// use std::time::Duration;
-/// use s3mq_queue::StartAt;
-///
-/// let resolved = StartAt::Age(Duration::from_secs(86_400)).resolve(&lake).await?;
-/// if let Some(oldest) = resolved.before_oldest {
-///     println!("the log covers less than a day, from version {}", oldest.version);
-/// }
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BeforeOldest {
@@ -188,14 +166,11 @@ fn time(text: &str) -> Option<SystemTime> {
 
 /// Parses an age such as `1h30m`.
 fn age(text: &str) -> Option<Duration> {
-    let seconds = duration::parse_seconds(text, |number| {
-        // A sign is refused, since `+2h` may be meant as a time in the future.
-        if !number.chars().all(|c| c.is_ascii_digit() || c == '.') {
-            return None;
-        }
-        number.parse().ok()
-    })?;
-    Duration::try_from_secs_f64(seconds).ok()
+    // A sign is refused, since `+2h` may be meant as a time in the future.
+    if text.contains('+') {
+        return None;
+    }
+    duration::parse(text)
 }
 
 impl fmt::Display for StartAt {

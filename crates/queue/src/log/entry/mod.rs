@@ -181,6 +181,8 @@ pub(crate) struct Entry {
     pub last_deletion: Option<u64>,
     pub writer: Option<Writer>,
     pub commit_sent_us: Option<i64>,
+    /// The commit interval of the entry's producers, if they are in a group commit or would join one.
+    pub group_interval_us: Option<u64>,
     /// When the entry was committed, in Unix milliseconds of its writer's clock.
     pub committed_ms: Option<i64>,
     pub end: Option<EndOfStream>,

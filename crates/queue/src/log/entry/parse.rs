@@ -109,6 +109,8 @@ struct CommitInfoLine {
     writer: Option<Writer>,
     #[serde(rename = "s3mq.commitSentUs")]
     commit_sent_us: Option<i64>,
+    #[serde(rename = "s3mq.groupIntervalUs")]
+    group_interval_us: Option<u64>,
     #[serde(rename = "s3mq.end")]
     end: Option<EndOfStream>,
     #[serde(default, rename = "s3mq.expired")]
@@ -194,6 +196,7 @@ impl Entry {
         self.last_deletion = self.last_deletion.or(info.last_deletion);
         self.writer = self.writer.or(info.writer);
         self.commit_sent_us = self.commit_sent_us.or(info.commit_sent_us);
+        self.group_interval_us = self.group_interval_us.or(info.group_interval_us);
         let committed_ms = info
             .in_commit_timestamp
             .or(info.timestamp)

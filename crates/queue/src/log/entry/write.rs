@@ -1,5 +1,7 @@
 //! Builds the log entries that s3mq commits. Each begins with its `commitInfo`.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use object_store::PutPayload;
 use serde_json::{Value, json};
@@ -16,6 +18,9 @@ pub(crate) const TABLE_ID: &str = "s3mq.tableId";
 pub(crate) const COMMIT_SENT_US: &str = "s3mq.commitSentUs";
 /// The field of a `commitInfo` with the producer's stamps of each data file.
 pub(crate) const STAMPS: &str = "s3mq.stamps";
+/// The field of a `commitInfo` with the commit interval of producers that are in a group commit, or
+/// would join one, in microseconds.
+const GROUP_INTERVAL_US: &str = "s3mq.groupIntervalUs";
 /// The field of a `commitInfo` that ends a producer's stream.
 pub(crate) const END: &str = "s3mq.end";
 
@@ -57,8 +62,21 @@ pub(crate) struct Upload {
 /// in the order of its messages. The version of an epoch's `txn` is the number of messages that it
 /// has committed, including these.
 pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]) -> Vec<u8> {
+    commit_of_group(commit_id, now_us, files, None)
+}
+
+/// Like [`commit_of_files`], and invites producers with this `interval` to a group commit.
+pub(crate) fn commit_of_group(
+    commit_id: Uuid,
+    now_us: i64,
+    files: &[StoredFile],
+    interval: Option<Duration>,
+) -> Vec<u8> {
     let now_ms = now_us.div_euclid(1_000);
     let mut info = commit_info("WRITE", commit_id, now_ms);
+    if let Some(interval) = interval {
+        info[GROUP_INTERVAL_US] = json!(interval.as_micros() as u64);
+    }
     info["operationParameters"] = json!({ "mode": "Append" });
     info[COMMIT_SENT_US] = json!(now_us);
     // The stamps aren't in the tags of each `add`, because every checkpoint would keep them.
@@ -264,16 +282,23 @@ pub(crate) fn commit_of_metadata(
     lines
 }
 
-/// Adds the table's id, the writer and the hints of [`Entry`](super::Entry) to a commit that this
-/// module built. All such commits begin with their `commitInfo`.
-pub(crate) fn with_table_info(
-    entry: Bytes,
-    table_id: Option<&str>,
-    appends_since: u64,
-    last_deletion: Option<u64>,
-    writer: Writer,
-) -> Bytes {
+/// What a commit says about its table and its writer. [`Entry`](super::Entry) explains the fields.
+pub(crate) struct TableInfo<'a> {
+    pub table_id: Option<&'a str>,
+    pub appends_since: u64,
+    pub last_deletion: Option<u64>,
+    pub writer: Writer,
+}
+
+/// Adds `info` to a commit that this module built. All such commits begin with their `commitInfo`.
+pub(crate) fn with_table_info(entry: Bytes, info: TableInfo<'_>) -> Bytes {
     const START: &str = r#"{"commitInfo":{"#;
+    let TableInfo {
+        table_id,
+        appends_since,
+        last_deletion,
+        writer,
+    } = info;
     let Some(id) = table_id else {
         return entry;
     };

@@ -111,7 +111,7 @@ impl Lake {
     }
 
     fn at(location: &Url, store: Store, prefix: Prefix) -> Self {
-        let log = log_store(&store, None, location, &prefix);
+        let log = log_store(store.objects().clone(), None, location, &prefix);
         Self {
             store,
             prefix,
@@ -148,7 +148,7 @@ impl Lake {
         let cache = Arc::new(LogCache::new(self.store.objects().clone()));
         Self {
             log: log_store(
-                &self.store,
+                self.store.objects().clone(),
                 Some(cache.clone()),
                 self.log.root_url(),
                 &self.prefix,
@@ -156,6 +156,11 @@ impl Lake {
             cache: Some(cache),
             ..self.clone()
         }
+    }
+
+    /// The table's log for delta-rs, on `objects` in place of the store's own client.
+    pub(crate) fn log_through(&self, objects: Arc<dyn ObjectStore>) -> LogStoreRef {
+        log_store(objects, None, self.log.root_url(), &self.prefix)
     }
 
     /// The same table, with all objects of these names treated as missing.
@@ -487,12 +492,11 @@ fn resolve_dot_segments(key: &str) -> String {
 }
 
 fn log_store(
-    store: &Store,
+    inner: Arc<dyn ObjectStore>,
     cache: Option<Arc<LogCache>>,
     location: &Url,
     prefix: &Prefix,
 ) -> LogStoreRef {
-    let inner = store.objects().clone();
     let root: Arc<dyn ObjectStore> = Arc::new(KernelStore { inner, cache });
     let prefixed = Arc::new(PrefixStore::new(root.clone(), prefix.path().clone()));
     // delta-rs's factory for `s3://` URLs builds the same log store, but parses every `AWS_*`

@@ -41,7 +41,6 @@ pub(super) struct FileGatherer {
     anchor: Anchor,
     by: ProducerEpoch,
     table: u32,
-    interval: Duration,
     pub peers: PeerProducers,
     /// Recent files of other producers, by epoch and first sequence number.
     files: BTreeMap<(ProducerEpoch, u64), GatheredFile>,
@@ -70,7 +69,6 @@ impl FileGatherer {
             anchor,
             by,
             table,
-            interval,
             peers: PeerProducers::new(interval),
             files: BTreeMap::new(),
             events: None,
@@ -81,13 +79,14 @@ impl FileGatherer {
         }
     }
 
-    /// Waits up to half an interval for the files that other producers closed at the same time as
+    /// Waits up to `longest_wait` for the files that other producers closed at the same time as
     /// `own`. Returns all files whose keys name the first of `versions` or a later version, sorted
     /// by producer and sequence number.
     pub(super) async fn gather(
         &mut self,
         own: &StoredFile,
         versions: RangeInclusive<u64>,
+        longest_wait: Duration,
     ) -> Result<impl Iterator<Item = &StoredFile> + use<'_>, CoreError> {
         if self.is_stale() {
             self.stop_listening();
@@ -99,18 +98,18 @@ impl FileGatherer {
         }
 
         self.peers.begin_round(own.stamps.sealed_us);
-        let deadline = Instant::now() + (self.interval / 2).min(STALE_AFTER / 2);
+        let deadline = Instant::now() + longest_wait.min(STALE_AFTER / 2);
         // An irregular producer often has no file, so wait only briefly for it. If it does have a
         // file, its PUT should take about as long as ours.
-        let put = Duration::from_micros(own.stamps.stored_us.abs_diff(own.stamps.encoded_us));
-        let grace = (put * 2).min(self.interval / 4);
+        let grace = (own.stamps.put_time() * 2).min(longest_wait / 2);
         if self.relies_on_events {
             self.listen(deadline, Instant::now() + grace).await;
             if self.peers.missing() == AwaitedPeer::Regular {
                 self.list(&versions).await?;
             }
         } else {
-            self.list_until(deadline, grace, &versions).await?;
+            self.list_until(deadline, longest_wait / 2, grace, &versions)
+                .await?;
         }
         self.peers.end_round();
 
@@ -179,6 +178,7 @@ impl FileGatherer {
     async fn list_until(
         &mut self,
         deadline: Instant,
+        max_delay: Duration,
         grace: Duration,
         versions: &RangeInclusive<u64>,
     ) -> Result<(), CoreError> {
@@ -194,7 +194,7 @@ impl FileGatherer {
         self.list(versions).await?;
         let step = (sent.elapsed() / 2).max(MIN_PAUSE);
         self.list_delay = match self.peers.missing() {
-            AwaitedPeer::Regular => (self.list_delay + step).min(self.interval / 4),
+            AwaitedPeer::Regular => (self.list_delay + step).min(max_delay),
             _ => self.list_delay.saturating_sub(step / LISTED_AGAIN_ONE_IN),
         };
         let mut pause = step;

@@ -11,31 +11,40 @@
 //! before the file was stored: the file is *announced after* that version. Only later versions can
 //! add the file, and a producer reads all of them before it commits the file.
 //!
+//! A producer whose user hasn't chosen group commit joins and leaves it by its [`Membership`].
+//! Outside the group, it commits its own files under their usual names, and only notes what it
+//! reads in the log. The rules above hold for each announced file, so a switch needs no pause.
+//!
 //! The key also identifies the table, since files may outlive their table and another table may be
 //! created at the same path. No file is committed after the end of its epoch's stream, which is how
 //! a [`EpochFence`](super::fence::EpochFence) works.
 
 mod gather;
+pub(crate) mod membership;
 mod peers;
 mod statistics;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::try_join_all;
 use s3mq_seam::random;
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::gather::FileGatherer;
+use self::membership::{Membership, SharedCommit};
 use super::progress::EpochProgress;
+use super::upload::{announce, is_announced};
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
 use crate::log::data_files::restrict_stats;
-use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_files};
+use crate::log::entry::{EndOfStream, Entry, Origin, ProducerEpoch, StoredFile, commit_of_group};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
 use crate::table::commit::{Committed, Committer};
@@ -46,7 +55,7 @@ use s3mq_clock::Anchor;
 /// commit older files themselves.
 const MAX_VERSIONS_AGO: u64 = 8;
 
-/// How long a producer waits for the leader to commit its file, in commit intervals.
+/// How long a producer waits for the leader to commit its file at most, in commit intervals.
 const LEADER_TIMEOUT_INTERVALS: u32 = 3;
 
 /// The latest version that a producer knows of. Its next file is announced with this version.
@@ -70,6 +79,8 @@ impl KnownTip {
 struct PeerCommit {
     version: u64,
     commit_id: Uuid,
+    /// The number of producers whose files the commit has.
+    producers: usize,
 }
 
 /// One producer's state in a group commit, including which files of each producer are committed.
@@ -80,12 +91,18 @@ pub(crate) struct GroupCommit {
     by: ProducerEpoch,
     /// The producers' commit interval.
     interval: Duration,
+    /// `None` if the user has chosen group commit.
+    membership: Option<Arc<Membership>>,
+    /// A moving average of how long the PUT of one of our files takes.
+    put_time: Duration,
     /// All versions after this one, up to `tip`, were read.
     read_after: u64,
     tip: KnownTip,
-    /// The sequence number of each epoch's first message that isn't committed. Epochs that ended
-    /// stay, because their last files are still listed.
+    /// The sequence number of each epoch's first message that isn't committed. An epoch that has
+    /// ended stays for as long as its last files may be listed.
     next_seqs: HashMap<ProducerEpoch, u64>,
+    /// The ended epochs of `next_seqs`, oldest first.
+    ended: VecDeque<EndOfStream>,
     /// The producer that commits our files; `None` if this producer commits the files of all.
     leader: Option<ProducerEpoch>,
     gatherer: FileGatherer,
@@ -93,6 +110,10 @@ pub(crate) struct GroupCommit {
     hints: Option<Hints>,
     /// Our own files that aren't committed.
     own: Vec<StoredFile>,
+    /// Whether one of `own` was announced, so that another producer may commit it.
+    has_announced: bool,
+    /// Whether our next entry invites other producers although it has only our files.
+    names_interval: bool,
     /// The files of other producers that were gathered for the next commit.
     others: Vec<StoredFile>,
     /// The latest commit in which another producer added files of ours.
@@ -125,6 +146,8 @@ pub(crate) enum NotCommitted {
     Failed(CoreError),
     /// Another producer has committed all our files.
     Unneeded,
+    /// The producer has joined the group while it was losing races.
+    Joined,
 }
 
 impl From<CoreError> for NotCommitted {
@@ -148,19 +171,25 @@ impl GroupCommit {
             anchor,
             by,
             interval,
+            membership: None,
+            put_time: Duration::ZERO,
             read_after: version,
             tip: KnownTip {
                 table,
                 version: Arc::new(AtomicU64::new(version)),
             },
             next_seqs: HashMap::new(),
+            ended: VecDeque::new(),
             leader: None,
             hints: None,
             own: Vec::new(),
+            has_announced: false,
+            names_interval: false,
             others: Vec::new(),
             committed_by_another: PeerCommit {
                 version,
                 commit_id: Uuid::nil(),
+                producers: 0,
             },
             progress: Vec::new(),
             commit_id: Uuid::nil(),
@@ -175,6 +204,11 @@ impl GroupCommit {
         self
     }
 
+    /// Leaves it to `membership` whether the producer takes part.
+    pub(crate) fn with_membership(self, membership: Option<Arc<Membership>>) -> Self {
+        Self { membership, ..self }
+    }
+
     /// Returns the commits in which other producers have added our files, since the last call.
     pub(crate) fn take_progress(&mut self) -> Vec<EpochProgress> {
         std::mem::take(&mut self.progress)
@@ -184,67 +218,114 @@ impl GroupCommit {
         self.tip.clone()
     }
 
+    /// Reads what others have committed. None of our announced files may be uncommitted.
+    pub(crate) async fn catch_up(&mut self, committer: &mut Committer) -> Result<(), CoreError> {
+        match committer.catch_up_for(self).await {
+            Err(NotCommitted::Failed(error)) => Err(error),
+            Ok(()) | Err(NotCommitted::Unneeded | NotCommitted::Joined) => Ok(()),
+        }
+    }
+
     /// Commits our stored files, or waits until another producer has committed them.
     pub(crate) async fn commit(
         &mut self,
         committer: &mut Committer,
         files: Vec<StoredFile>,
     ) -> Result<CommittedBy, CoreError> {
+        self.forget_ended_epochs();
+        self.note_put_times(&files);
+        self.has_announced = files.iter().any(is_announced);
         self.own = files;
-        let committed = self.wait_and_commit(committer).await;
+        let committed = self.commit_own(committer).await;
         self.own.clear();
-        match committed {
-            Ok(committed) => Ok(CommittedBy::Us(committed, self.commit_id)),
-            Err(NotCommitted::Unneeded) => {
-                let PeerCommit { version, commit_id } = self.committed_by_another;
-                let conflicts = std::mem::take(&mut committer.lost_puts);
-                Ok(CommittedBy::Another {
-                    version,
-                    commit_id,
-                    conflicts,
-                })
+        self.has_announced = false;
+        committed
+    }
+
+    async fn commit_own(&mut self, committer: &mut Committer) -> Result<CommittedBy, CoreError> {
+        let mut has_waited_in_vain = false;
+        loop {
+            let attempt = self.try_commit(committer, &mut has_waited_in_vain).await;
+            let (by, producers) = match attempt {
+                Ok((committed, producers)) => {
+                    (CommittedBy::Us(committed, self.commit_id), producers)
+                }
+                Err(NotCommitted::Unneeded) => {
+                    let PeerCommit {
+                        version,
+                        commit_id,
+                        producers,
+                    } = self.committed_by_another;
+                    let conflicts = std::mem::take(&mut committer.lost_puts);
+                    (
+                        CommittedBy::Another {
+                            version,
+                            commit_id,
+                            conflicts,
+                        },
+                        producers,
+                    )
+                }
+                Err(NotCommitted::Joined) => continue,
+                Err(NotCommitted::Failed(error)) => return Err(error),
+            };
+            if let Some(membership) = &self.membership
+                && self.has_announced
+                && membership.shares_commits()
+            {
+                membership.committed(&SharedCommit {
+                    producers,
+                    has_waited_in_vain,
+                });
             }
-            Err(NotCommitted::Failed(error)) => Err(error),
+            return Ok(by);
         }
     }
 
-    async fn wait_and_commit(
+    /// Returns our commit, and the number of producers whose files it has.
+    async fn try_commit(
         &mut self,
         committer: &mut Committer,
-    ) -> Result<Committed, NotCommitted> {
-        let stored = Instant::now();
+        has_waited_in_vain: &mut bool,
+    ) -> Result<(Committed, usize), NotCommitted> {
         // Our files may have been committed together with earlier files of ours.
         self.drop_committed()?;
-        let listed_until_version = self.own_announced_after() + MAX_VERSIONS_AGO;
-        while self.leader.is_some() && self.tip.get().version < listed_until_version {
-            self.wait_for_the_leader().await;
-            committer.read_to_tip(self).await?;
-            if self.leader.is_some() && stored.elapsed() > self.interval * LEADER_TIMEOUT_INTERVALS
-            {
-                tracing::debug!(
-                    waited = ?stored.elapsed(),
-                    "the leader has not committed our files; taking the lead"
-                );
-
-                self.leader = None;
-            }
+        self.others.clear();
+        if self.shares_commits() {
+            self.announce_own().await?;
+            *has_waited_in_vain = self.follow(committer).await?;
+        } else if !self.is_member() {
+            self.leave();
+            committer.give_way().await;
         }
 
-        let leads_with = match self.leader {
-            // The leader no longer lists files as old as ours, so we commit only our own files.
-            Some(_) => None,
-            None => self.own.last().cloned(),
-        };
-        self.others.clear();
+        // If there still is a leader, it no longer lists files as old as ours. Then we commit only
+        // our own files.
+        let mut leads_with = None;
+        if self.leader.is_none() && self.shares_commits() {
+            leads_with = self.own.last().cloned();
+        }
         if let Some(own) = &leads_with {
-            self.gather_others(own).await?;
+            let mut longest_wait = self.interval.min(self.patience()) / 2;
+            if *has_waited_in_vain && self.membership.is_some() {
+                // The files of the others have had that time too.
+                longest_wait = Duration::ZERO;
+            }
+            let hurried = self.hurried();
+            tokio::select! {
+                biased;
+                gathered = self.gather_others(own, longest_wait) => gathered?,
+                () = hurried => {}
+            }
         }
 
         self.commit_id = random::id();
         self.commit_sent_us = self.anchor.now_us();
+        self.decide_on_naming_interval();
         let committed = committer.commit_proposal(self).await?;
 
-        for file in self.files() {
+        let files = self.files();
+        for file in &files {
             self.committed(file.origin);
         }
         self.tip.version.store(committed.version, Relaxed);
@@ -255,11 +336,120 @@ impl GroupCommit {
         if let Some(own) = &leads_with {
             self.gatherer.committed(own, has_gaps);
         }
-        Ok(committed)
+        Ok((
+            committed,
+            count_producers(files.iter().map(|file| file.origin)),
+        ))
+    }
+
+    /// Reads the log until the leader has committed our files, which is an error, or until we
+    /// should commit them ourselves. Returns whether the leader has let us wait for too long.
+    async fn follow(&mut self, committer: &mut Committer) -> Result<bool, NotCommitted> {
+        let stored = Instant::now();
+        let patience = self.patience();
+        let listed_until_version = self.own_announced_after() + MAX_VERSIONS_AGO;
+        while self.leader.is_some() && self.tip.get().version < listed_until_version {
+            let hurried = self.hurried();
+            // Only a producer that has chosen by itself stops waiting before the usual pause ends.
+            let is_impatient = self.membership.is_some();
+            tokio::select! {
+                biased;
+                () = hurried => break,
+                () = self.wait_for_the_leader() => {}
+                () = tokio::time::sleep_until(stored + patience), if is_impatient => {}
+            }
+            committer.read_to_tip(self).await?;
+            if self.leader.is_some() && stored.elapsed() >= patience {
+                tracing::debug!(
+                    waited = ?stored.elapsed(),
+                    "the leader has not committed our files; taking the lead"
+                );
+                self.leader = None;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn is_member(&self) -> bool {
+        let membership = self.membership.as_deref();
+        membership.is_none_or(Membership::is_member)
+    }
+
+    fn shares_commits(&self) -> bool {
+        let membership = self.membership.as_deref();
+        membership.is_none_or(Membership::shares_commits)
+    }
+
+    /// Completes once our files must no longer wait for other producers.
+    fn hurried(&self) -> impl Future<Output = ()> + use<> {
+        let hurried = self.membership.as_deref().map(Membership::hurried);
+        async move {
+            match hurried {
+                Some(hurried) => hurried.await,
+                None => pending().await,
+            }
+        }
+    }
+
+    /// How long we wait for the leader.
+    fn patience(&self) -> Duration {
+        let longest = self.interval * LEADER_TIMEOUT_INTERVALS;
+        match &self.membership {
+            Some(membership) => membership.patience(self.put_time).min(longest),
+            None => longest,
+        }
+    }
+
+    fn note_put_times(&mut self, files: &[StoredFile]) {
+        for file in files {
+            let latest = file.stamps.put_time();
+            self.put_time = if self.put_time.is_zero() {
+                latest
+            } else {
+                (3 * self.put_time + latest) / 4
+            };
+        }
+    }
+
+    /// Stores each of our files again that was named before the producer joined. Otherwise all
+    /// who join would first have to win a version each.
+    async fn announce_own(&mut self) -> Result<(), CoreError> {
+        self.has_announced = true;
+        let after = self.tip.get();
+        let unannounced = self.own.iter_mut().filter(|file| !is_announced(file));
+        try_join_all(unannounced.map(|file| announce(&self.lake, file, after))).await?;
+        Ok(())
+    }
+
+    /// Ends what only a member needs.
+    fn leave(&mut self) {
+        self.leader = None;
+        self.hints = None;
+        self.gatherer.stop_listening();
+    }
+
+    /// This may change the entry, so it must not be called while a PUT may have been applied.
+    fn decide_on_naming_interval(&mut self) {
+        let membership = self.membership.as_deref();
+        self.names_interval = membership.is_some_and(Membership::names_interval);
+    }
+
+    /// Forgets the epochs whose files are no longer gathered. Each of those files was announced
+    /// after a version that precedes its epoch's end.
+    fn forget_ended_epochs(&mut self) {
+        let gathered_from = self.tip.get().version.saturating_sub(MAX_VERSIONS_AGO);
+        while let Some(end) = self.ended.pop_front_if(|end| end.version < gathered_from) {
+            self.next_seqs.remove(&end.by);
+        }
     }
 
     /// As the leader, collects the uncommitted files that go into one commit with `own`.
-    async fn gather_others(&mut self, own: &StoredFile) -> Result<(), CoreError> {
+    async fn gather_others(
+        &mut self,
+        own: &StoredFile,
+        longest_wait: Duration,
+    ) -> Result<(), CoreError> {
         self.hints = None;
         let tip = self.tip.get().version;
         let versions = tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip;
@@ -267,7 +457,7 @@ impl GroupCommit {
             Some(&next_seq) => origin.first_seq >= next_seq,
             None => true,
         };
-        let gathered = self.gatherer.gather(own, versions).await?;
+        let gathered = self.gatherer.gather(own, versions, longest_wait).await?;
         self.others
             .extend(gathered.filter(|file| is_new(file.origin)).cloned());
         // Only files of rows have statistics.
@@ -374,10 +564,14 @@ impl Proposal for GroupCommit {
     }
 
     fn entry(&self) -> Bytes {
-        Bytes::from(commit_of_files(
+        let files = self.files();
+        let is_shared = files.len() > self.own.len();
+        let interval = (is_shared || self.names_interval).then_some(self.interval);
+        Bytes::from(commit_of_group(
             self.commit_id,
             self.commit_sent_us,
-            &self.files(),
+            &files,
+            interval,
         ))
     }
 
@@ -395,6 +589,10 @@ impl Proposal for GroupCommit {
         if let Some(hints) = &mut self.hints {
             hints.found(version);
         }
+        if let Some(membership) = &self.membership {
+            membership.saw(entry, self.by);
+        }
+        self.decide_on_naming_interval();
 
         for add in &entry.adds {
             if table_of_announced(&add.path).is_some()
@@ -410,6 +608,7 @@ impl Proposal for GroupCommit {
             // No file has `u64::MAX` as its first sequence number, so no further file of the ended
             // epoch is committed.
             self.next_seqs.insert(end.by, u64::MAX);
+            self.ended.push_back(EndOfStream { version, ..end });
             // A leader that has ended its stream commits nothing more.
             if self.leader == Some(end.by) {
                 tracing::debug!(version, "the leader has ended its stream");
@@ -423,6 +622,10 @@ impl Proposal for GroupCommit {
             self.committed(origin);
         }
         let Some(progress) = EpochProgress::in_entry(self.by, version, entry) else {
+            let races_alone = !self.own.is_empty() && !self.has_announced;
+            if races_alone && self.shares_commits() {
+                return Err(NotCommitted::Joined);
+            }
             return Ok(());
         };
         self.progress.push(progress);
@@ -435,6 +638,7 @@ impl Proposal for GroupCommit {
         self.committed_by_another = PeerCommit {
             version,
             commit_id: entry.commit_id.unwrap_or_default(),
+            producers: count_producers(origins()),
         };
         self.drop_committed()
     }
@@ -444,7 +648,7 @@ impl Proposal for GroupCommit {
         // They can't have added our files if those files are younger. The check allows only half of
         // that time, because the process that cleans the log may have a different clock.
         let min_cleaned_age_us = (MIN_RETENTION / 2).as_micros() as i64;
-        if self.oldest_own_age_us() > min_cleaned_age_us {
+        if self.has_announced && self.oldest_own_age_us() > min_cleaned_age_us {
             let place = self.lake.describe();
             let detail = "versions were cleaned away before this producer had read them; another \
                           producer may have committed this producer's messages in those versions";
@@ -458,8 +662,11 @@ impl Proposal for GroupCommit {
         Ok(())
     }
 
-    /// No leader can have committed our files before they existed.
+    /// No leader can have committed our files before they were announced.
     fn depends_on(&self) -> DependsOn {
+        if !self.has_announced {
+            return DependsOn::NoCommit;
+        }
         let age = Duration::from_micros(self.oldest_own_age_us().unsigned_abs());
         DependsOn::RecentCommits(age)
     }
@@ -471,6 +678,13 @@ impl Proposal for GroupCommit {
         self.tip.version.store(next - 1, Relaxed);
         self.others.clear();
     }
+}
+
+/// The number of producers in an entry, in which the files of each are adjacent.
+fn count_producers(origins: impl Iterator<Item = Origin>) -> usize {
+    let mut producers: Vec<_> = origins.map(|origin| origin.by).collect();
+    producers.dedup();
+    producers.len()
 }
 
 #[cfg(test)]
@@ -526,6 +740,7 @@ mod tests {
 
         let mut group =
             GroupCommit::new(lake, Anchor::now(), origin(1, 0).by, Duration::ZERO, after);
+        group.has_announced = true;
         group.own = own.iter().map(file).collect();
         group.others = others.iter().map(file).collect();
         group
@@ -604,7 +819,7 @@ mod tests {
         assert_eq!(group.tip.get().version, 9);
         assert_eq!(group.leader, Some(origin(2, 0).by));
 
-        let end = crate::EndOfStream {
+        let end = crate::command::EndOfStream {
             by: origin(2, 0).by,
             count: 10,
             committed_us: None,

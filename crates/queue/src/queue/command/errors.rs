@@ -42,8 +42,8 @@ impl Error {
                 obstacle: Obstacle::RealQueue,
                 ..
             }) => Problem::Options,
-            // For compatibility, these errors keep the exit code of a general failure, unlike the
-            // other errors of their kinds.
+            // These errors have the exit code of a general failure, unlike the other errors of
+            // their kinds.
             Some(CoreError::OutsideLog { .. } | CoreError::Vanished { .. }) => Problem::Other,
             _ => match self.kind() {
                 ErrorKind::Invalid | ErrorKind::NotFound => Problem::Options,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::{ConsumerSettings, ProducerSettings};
+use super::{ConsumerOptions, ProducerOptions};
 use crate::consume::received::Received;
 use crate::error::CoreError;
 use crate::produce::options::CheckpointHook;
@@ -23,7 +23,7 @@ pub type MakeCheckpoint = Arc<
         + Sync,
 >;
 
-impl ProducerSettings {
+impl ProducerOptions {
     /// Makes the producer call `make` for each checkpoint, instead of making the checkpoint itself.
     #[must_use]
     pub fn checkpoints_by(self, make: MakeCheckpoint) -> Self {
@@ -47,7 +47,7 @@ impl ProducerBuilder {
     }
 }
 
-impl ConsumerSettings {
+impl ConsumerOptions {
     /// The defaults, for a table of bytes or of rows.
     pub fn for_any_table() -> Self {
         Self {
@@ -61,7 +61,7 @@ impl ConsumerSettings {
 impl Queue {
     /// Opens a consumer that waits for a missing table without a warning, since a bench starts its
     /// consumers first.
-    pub async fn consumer_with(&self, settings: ConsumerSettings) -> Result<QueueConsumer, Error> {
+    pub async fn consumer_with(&self, settings: ConsumerOptions) -> Result<QueueConsumer, Error> {
         let mut consumer = self
             .open_consumer(self.lake.bound_to_one_table(), settings)
             .await?;

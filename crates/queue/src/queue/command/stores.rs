@@ -37,11 +37,30 @@ pub async fn check_store(
     needs: Needs,
     store: &Store,
     prefix: &Prefix,
-    report: impl FnMut(&'static str),
+    mut report: impl FnMut(&'static str),
 ) -> Result<bool, Error> {
-    check_reporting(needs, store, prefix, report)
+    storage::check_bucket(store, prefix)
         .await
-        .map_err(store_error)
+        .map_err(store_error)?;
+    report("the store answers, the credentials work, the bucket is there");
+
+    // The passed checks reach `report` through a channel, since `report` need not be `Send`.
+    let (sender, mut passed) = mpsc::unbounded_channel();
+    let checks = async {
+        let bucket = future::ok(()).boxed();
+        let report = Box::new(move |check| _ = sender.send(check));
+        let preflight =
+            storage::check_objects(needs, Losers::Retry, store, prefix, bucket, report).await?;
+        preflight.cleanup.await?;
+        Ok(preflight.is_versioned)
+    };
+    let reports = async {
+        while let Some(check) = passed.recv().await {
+            report(check);
+        }
+    };
+    let (is_versioned, ()) = future::join(checks, reports).await;
+    is_versioned.map_err(store_error)
 }
 
 /// A store that has passed the preflight, and still has its test objects.
@@ -73,34 +92,6 @@ pub async fn check_before_cleanup(
         is_versioned: passed.is_versioned,
         cleanup: passed.cleanup.map_err(store_error).boxed().shared(),
     })
-}
-
-pub(crate) async fn check_reporting(
-    needs: Needs,
-    store: &Store,
-    prefix: &Prefix,
-    mut report: impl FnMut(&'static str),
-) -> Result<bool, StoreError> {
-    storage::check_bucket(store, prefix).await?;
-    report("the store answers, the credentials work, the bucket is there");
-
-    // The passed checks reach `report` through a channel, since `report` need not be `Send`.
-    let (sender, mut passed) = mpsc::unbounded_channel();
-    let checks = async {
-        let bucket = future::ok(()).boxed();
-        let report = Box::new(move |check| _ = sender.send(check));
-        let preflight =
-            storage::check_objects(needs, Losers::Retry, store, prefix, bucket, report).await?;
-        preflight.cleanup.await?;
-        Ok(preflight.is_versioned)
-    };
-    let reports = async {
-        while let Some(check) = passed.recv().await {
-            report(check);
-        }
-    };
-    let (is_versioned, ()) = future::join(checks, reports).await;
-    is_versioned
 }
 
 /// Tests the store's conditional PUTs by racing them against each other many times. Returns `None`

@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use super::SubscriptionSettings;
+use super::SubscriptionOptions;
 use crate::queue::{Error, Queue, name_of};
 use crate::subscription::{
     Delivery, Dispatcher, Messages, Receiver, Subscription, SubscriptionHandle,
@@ -17,7 +17,7 @@ impl Queue {
     pub async fn subscription_with(
         &self,
         name: SubscriptionName,
-        settings: SubscriptionSettings,
+        settings: SubscriptionOptions,
     ) -> Result<OpenSubscription, Error> {
         let subscription = Subscription::open(&self.lake, name, settings).await?;
         Ok(OpenSubscription(subscription))
@@ -28,7 +28,7 @@ impl Queue {
     pub async fn subscription_or_standby(
         &self,
         name: SubscriptionName,
-        settings: SubscriptionSettings,
+        settings: SubscriptionOptions,
         on_standby: impl Fn() + Sync,
     ) -> Result<OpenSubscription, Error> {
         let opening = Subscription::open_or_stand_by(&self.lake, name, settings, &on_standby);
@@ -46,10 +46,23 @@ impl Queue {
 #[derive(Debug)]
 pub struct OpenSubscription(Subscription);
 
+impl Deref for OpenSubscription {
+    type Target = SubscriptionHandle;
+
+    fn deref(&self) -> &SubscriptionHandle {
+        &self.0
+    }
+}
+
 impl OpenSubscription {
     /// Returns the handle that this consumer shares with its handlers.
     pub fn handle(&self) -> Arc<SubscriptionHandle> {
         self.0.handle()
+    }
+
+    /// Waits for the next messages, and returns at most `max`. Cancel safe.
+    pub async fn receive(&mut self, max: usize) -> Result<Delivery, Error> {
+        Ok(self.0.receive(max).await?)
     }
 
     /// Dispatches messages to an inbox of `inbox_size` messages for each handler.

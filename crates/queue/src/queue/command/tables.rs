@@ -1,5 +1,4 @@
-//! Administering a queue's table. The functions of the same names in
-//! [`low_level`](crate::low_level) describe the calls.
+//! Administering a queue's table.
 
 use futures::future::BoxFuture;
 
@@ -18,7 +17,7 @@ use crate::table::access::is_created_by_s3mq;
 use crate::table::checkpoint::{self, CheckpointOptions};
 use crate::table::open::open_if_there;
 use crate::table::summary::{QueueSummary, summarize};
-use crate::table::{bench_lock, clean, nesting, ownership};
+use crate::table::{bench_lock, clean, marker, nesting, ownership};
 
 #[doc(hidden)]
 impl Queue {
@@ -85,6 +84,8 @@ impl Queue {
         Ok(start.locate(&self.lake).await?)
     }
 
+    /// Adds versions that look like those of `writers`. `message` supplies each version's message,
+    /// or `None` to stop. `report` gets the number of versions so far.
     pub async fn preload(
         &self,
         options: PreloadOptions,
@@ -95,6 +96,7 @@ impl Queue {
         Ok(preload(&self.lake, options, writers, message, report).await?)
     }
 
+    /// Makes the checkpoint of an existing version, and returns the requests that it took.
     pub async fn make_checkpoint(
         &self,
         version: u64,
@@ -104,6 +106,7 @@ impl Queue {
         (requests, made.map_err(Error::from))
     }
 
+    /// Does one round of retention. Unlike [`Self::maintenance`], it accepts any durations.
     pub async fn maintain(&self, options: &RetentionOptions) -> Result<Maintained, Error> {
         Ok(retention::maintain(&self.lake, options).await?)
     }
@@ -117,7 +120,7 @@ impl Queue {
         Box::pin(async move { Ok(back_up(&self.lake, destination, report).await?) })
     }
 
-    /// Whether the path has a table that s3mq has created, which it does only where nothing else is.
+    /// Whether the path has a table that s3mq has created. It does so only in an empty path.
     pub fn is_created_by_s3mq(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
             let table = open_if_there(&self.lake).await?;
@@ -150,15 +153,25 @@ impl Queue {
         Box::pin(async move { Ok(summarize(&self.lake).await?) })
     }
 
+    /// Deletes s3mq's objects at this path, which must not be in use. Returns any other objects.
     pub async fn empty_directory(&self) -> Result<Option<Foreign>, Error> {
         Ok(clean::empty_directory(&self.lake).await?)
     }
 
+    /// Marks the directory as made by s3mq. A directory without a table needs this before anything
+    /// else is written there.
+    pub async fn mark_directory(&self) -> Result<(), Error> {
+        Ok(marker::mark_directory(&self.lake).await?)
+    }
+
+    /// Like [`Self::delete`] for several queues, which wait for their writers together.
     pub async fn delete_tables(queues: &[Self]) -> Result<(), Error> {
         let tables: Vec<_> = queues.iter().map(|queue| queue.lake.clone()).collect();
         Ok(clean::delete_tables(&tables).await?)
     }
 
+    /// Fails unless the `directories` below this path are safe to empty: s3mq must have made
+    /// everything below the path, and no other table of s3mq may lie in them or enclose them.
     pub async fn refuse_foreign(&self, directories: &[String]) -> Result<(), Error> {
         Ok(ownership::refuse_foreign(&self.lake, directories).await?)
     }
@@ -183,14 +196,18 @@ impl Queue {
         Ok((queues, foreign))
     }
 
+    /// A sentence that says how many objects are left at this path.
     pub async fn what_is_left(&self) -> String {
         storage::what_is_left(self.lake.store(), self.lake.prefix()).await
     }
 
+    /// Locks this path against other benches. Fails if a running bench holds the lock.
     pub async fn lock_prefix(&self, holder: &str) -> Result<Lease, Error> {
         Ok(bench_lock::lock_prefix(&self.lake, holder).await?)
     }
 
+    /// Takes every lock of a bench on an enclosing or nested path. With `whole`, also locks this
+    /// path if it has no lock yet. Fails if a running bench holds one of the locks.
     pub async fn lock_out_benches(&self, whole: bool, holder: &str) -> Result<Vec<Lease>, Error> {
         Ok(bench_lock::lock_out_benches(&self.lake, whole, holder).await?)
     }

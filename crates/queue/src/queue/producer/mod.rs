@@ -18,6 +18,7 @@
 mod added_columns;
 mod batches;
 mod confirmation;
+mod grouping;
 mod paced;
 mod rows;
 mod task;
@@ -36,6 +37,7 @@ use tokio::task::{coop, yield_now};
 use self::added_columns::AddedColumns;
 use self::batches::{Batches, Outcome};
 pub use self::confirmation::Confirmation;
+use self::grouping::Grouping;
 use self::paced::EpochReport;
 pub use self::paced::PacedProducer;
 pub(super) use self::task::Epochs;
@@ -46,6 +48,7 @@ use crate::data::rows::leaves;
 use crate::log::lake::Lake;
 use crate::produce::batcher::Batcher;
 use crate::produce::cadence::Cadence;
+use crate::produce::group_commit::membership::Closed;
 use crate::produce::patience::CloseDeadline;
 use crate::retention::RetentionTask;
 use crate::storage::Freezes;
@@ -98,6 +101,7 @@ pub(super) struct MessageCounts {
 pub(super) struct Rules {
     pub patience: CloseDeadline,
     pub interval: Duration,
+    /// Whether the user has turned group commit on.
     pub is_in_group: bool,
     pub max_batch_bytes: usize,
     pub has_keys: bool,
@@ -137,6 +141,8 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     batcher: Batcher,
+    /// `None` unless the producer chooses by itself whether to use group commit.
+    grouping: Option<Grouping>,
     /// The outcome of the open batch, which its messages' confirmations await.
     outcome: Outcome,
     /// When the open batch got its first message, on the clock of `running_time`.
@@ -174,12 +180,25 @@ fn row_overhead_bytes(schema: &Schema) -> usize {
 }
 
 #[inline]
-fn check_size(bytes: usize) -> Result<(), Error> {
+pub(super) fn check_size(bytes: usize) -> Result<(), Error> {
     let limit = QueueProducer::MAX_SEND_BYTES;
     if bytes > limit {
         return Err(Error::invalid(format!(
             "{bytes} bytes are more than can be sent at once, {limit}"
         )));
+    }
+    Ok(())
+}
+
+/// Fails unless the table takes messages with keys.
+pub(super) fn check_keys(lake: &Lake, has_rows: bool, has_key_column: bool) -> Result<(), Error> {
+    if has_rows {
+        return Err(Error::invalid(
+            "a row has its key in a column; send it without one".to_owned(),
+        ));
+    }
+    if !has_key_column {
+        return Err(Error::no_keys(lake));
     }
     Ok(())
 }
@@ -214,7 +233,7 @@ impl QueueProducer {
         rounds: Option<RetentionTask>,
         registry: &Arc<Registry>,
     ) -> Self {
-        let state = State::new(&rules, epochs.tip.version);
+        let state = State::new(&rules, &epochs);
         let row_bytes = rules.schema.as_ref().map_or(0, row_overhead_bytes);
         let has_one_thread = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
         let shared = Arc::new(Shared {
@@ -320,13 +339,8 @@ impl QueueProducer {
         }
 
         let has_rows = shared.rules.schema.is_some();
-        if has_keys && has_rows {
-            return Err(Error::invalid(
-                "a row has its key in a column; send it without one".to_owned(),
-            ));
-        }
-        if has_keys && !shared.rules.has_keys {
-            return Err(Error::no_keys(&shared.rules.lake));
+        if has_keys {
+            check_keys(&shared.rules.lake, has_rows, shared.rules.has_keys)?;
         }
 
         if has_rows {
@@ -447,6 +461,7 @@ impl QueueProducer {
         let (last, sent, reported) = {
             let mut state = self.shared.state.lock();
             state.is_urgent = !state.batcher.batch.is_empty();
+            state.hurry();
             (state.last_outcome(), state.counts().sent, state.reported)
         };
         self.shared.changed.notify_one();
@@ -534,8 +549,8 @@ impl Drop for QueueProducer {
 }
 
 impl State {
-    /// Creates the state of a producer that has opened its table at `version`.
-    fn new(rules: &Rules, version: u64) -> Self {
+    /// Creates the state of a producer that has just opened its table.
+    fn new(rules: &Rules, epochs: &Epochs) -> Self {
         let now_ns = monotonic_ns();
         let interval_ns = rules.interval.as_nanos() as u64;
         // With group commit, all producers align their commit intervals, so this producer starts
@@ -549,12 +564,13 @@ impl State {
         let batch = Batch::new(rules.schema.as_ref());
         Self {
             batcher: Batcher::new(batch, cadence, rules.max_batch_bytes),
+            grouping: epochs.options.membership.clone().map(Grouping::new),
             outcome: Outcome::default(),
             opened_at: Duration::ZERO,
             waiting: Weak::new(),
             is_urgent: false,
             is_closed: false,
-            closed: Batches::new(version),
+            closed: Batches::new(epochs.tip.version),
             reported: 0,
             abandoned: 0,
             freezes: Freezes::default(),
@@ -595,10 +611,37 @@ impl State {
         if self.batcher.batch.is_empty() {
             return false;
         }
-        self.is_urgent || self.is_closed || self.batcher.is_due(monotonic_ns(), is_held_up)
+        if self.is_urgent || self.is_closed {
+            return true;
+        }
+        let now_ns = monotonic_ns();
+        if let Some(grouping) = &self.grouping
+            && is_held_up
+            && now_ns >= self.batcher.cadence.boundary_ns()
+        {
+            grouping.membership.batch_held_up();
+        }
+        self.batcher.is_due(now_ns, is_held_up)
+    }
+
+    /// Keeps the pending messages from waiting for the leader of a group that the producer has
+    /// joined by itself.
+    fn hurry(&mut self) {
+        let last = self.last_outcome();
+        if let Some(grouping) = &mut self.grouping {
+            grouping.hurry(last);
+        }
     }
 
     fn close_batch(&mut self) {
+        if let Some(grouping) = &mut self.grouping {
+            let closed = if self.is_urgent || self.is_closed {
+                Closed::Early
+            } else {
+                Closed::OnTime
+            };
+            grouping.closing(&mut self.batcher, closed, &self.outcome);
+        }
         self.is_urgent = false;
         let batch = self.batcher.close();
         let now = self.running_time();
@@ -643,8 +686,14 @@ impl State {
 
 impl Shared {
     fn metrics(&self) -> ProducerMetrics {
-        let counts = self.state.lock().counts();
-        ProducerMetrics::new(&counts, self.rules.lake.store())
+        let state = self.state.lock();
+        let counts = state.counts();
+        let group_commit = match &state.grouping {
+            Some(grouping) => grouping.membership.is_member(),
+            None => self.rules.is_in_group,
+        };
+        drop(state);
+        ProducerMetrics::new(&counts, group_commit, self.rules.lake.store())
     }
 
     /// How many of the first messages fit into `1 / PARTS` of a batch. The first message is
@@ -724,7 +773,10 @@ impl Shared {
 
     /// Stops accepting messages. Returns whether the producer was closed already.
     fn close(&self) -> bool {
-        let was_closed = std::mem::replace(&mut self.state.lock().is_closed, true);
+        let mut state = self.state.lock();
+        let was_closed = std::mem::replace(&mut state.is_closed, true);
+        state.hurry();
+        drop(state);
         self.changed.notify_one();
         was_closed
     }

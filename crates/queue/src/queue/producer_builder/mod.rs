@@ -2,6 +2,7 @@
 
 mod table;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use s3mq_rows::Schema;
@@ -14,6 +15,7 @@ use crate::data::parquet_file::{DataCompression, DataEncoding};
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
+use crate::produce::group_commit::membership::Membership;
 use crate::produce::options::ProducerOptions;
 use crate::produce::patience::CloseDeadline;
 use crate::produce::progress::LogTip;
@@ -50,7 +52,8 @@ pub struct ProducerBuilder {
     queue: Queue,
     pub(crate) options: ProducerOptions,
     commit_interval: Duration,
-    group_commit: bool,
+    /// `None` lets the producer choose.
+    group_commit: Option<bool>,
     max_batch_bytes: usize,
     keys: Option<bool>,
     schema: Option<Schema>,
@@ -63,6 +66,15 @@ pub struct ProducerBuilder {
     found: Option<FoundTable>,
 }
 
+/// A table that a producer may write to.
+pub(super) struct WritableTable {
+    /// A handle that is bound to the table.
+    pub lake: Lake,
+    pub opened: OpenedTable,
+    /// The producer's options, with the table's columns.
+    pub options: ProducerOptions,
+}
+
 impl ProducerBuilder {
     pub(super) fn new(queue: Queue) -> Self {
         Self {
@@ -72,7 +84,7 @@ impl ProducerBuilder {
                 ..ProducerOptions::default()
             },
             commit_interval: Duration::from_secs(1),
-            group_commit: false,
+            group_commit: None,
             max_batch_bytes: Cadence::MAX_BATCH_BYTES,
             keys: None,
             schema: None,
@@ -94,12 +106,16 @@ impl ProducerBuilder {
         }
     }
 
-    /// Shares commits with the table's other producers that use group commit. In each interval, one
-    /// producer commits the data files of the whole group. All need the same commit interval. A
-    /// message may then be committed after its producer has failed, but never twice.
+    /// Whether to share commits with the table's other producers. In each interval, one producer
+    /// then commits the data files of the whole group. All need the same commit interval. A message
+    /// may then be committed after its producer has failed, but never twice.
+    ///
+    /// By default, the producer joins such a group while that pays: while it and enough others send
+    /// in nearly every interval. [`ProducerMetrics`](crate::ProducerMetrics) shows its choice. With
+    /// `true`, even `flush` and `close` may wait for the group's next commit.
     pub fn group_commit(self, group_commit: bool) -> Self {
         Self {
-            group_commit,
+            group_commit: Some(group_commit),
             ..self
         }
     }
@@ -273,28 +289,20 @@ impl ProducerBuilder {
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
 
-        let FoundTable { lake, existing, .. } = self.find_table().await?;
+        let WritableTable {
+            lake,
+            opened,
+            mut options,
+        } = self.open_writable().await?;
         let interval = self.commit_interval.max(Cadence::MIN_INTERVAL);
-        let (opened, schema) = self.open_table(&lake, existing).await?;
-        let has_keys = schema.is_none()
-            && self.keys != Some(false)
-            && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);
-        if self.keys == Some(true) && !has_keys {
-            return Err(Error::no_keys(&lake));
-        }
-
         let patience = CloseDeadline::new(CLOSING_PATIENCE);
-        let options = ProducerOptions {
-            columns: if has_keys {
-                vec![OptionalColumn::Key]
-            } else {
-                Vec::new()
-            },
-            schema: schema.clone(),
-            group_commit: self.group_commit.then_some(interval),
-            patience: Some(patience.clone()),
-            ..self.options.clone()
-        };
+        let is_in_group = self.group_commit == Some(true);
+        options.group_commit = is_in_group.then_some(interval);
+        if self.group_commit.is_none() && interval > Cadence::MIN_INTERVAL {
+            let membership = Membership::new(interval, options.anchor.clone());
+            options.membership = Some(Arc::new(membership));
+        }
+        options.patience = Some(patience.clone());
         let retention = self.retention_options();
         let rounds =
             retention.map(|options| RetentionTask::start(&lake, &opened, options, interval));
@@ -302,10 +310,10 @@ impl ProducerBuilder {
         let rules = Rules {
             patience,
             interval,
-            is_in_group: self.group_commit,
+            is_in_group,
             max_batch_bytes: self.max_batch_bytes,
-            has_keys,
-            schema,
+            has_keys: options.columns.contains(&OptionalColumn::Key),
+            schema: options.schema.clone(),
             anchor: self.options.anchor,
             message_timeout: options
                 .may_be_fenced
@@ -322,6 +330,29 @@ impl ProducerBuilder {
             rounds,
             &self.queue.registry,
         ))
+    }
+
+    /// Opens or creates the table, and checks it against the options.
+    pub(super) async fn open_writable(&self) -> Result<WritableTable, Error> {
+        let FoundTable { lake, existing, .. } = self.find_table().await?;
+        let (opened, schema) = self.open_table(&lake, existing).await?;
+        let has_keys = schema.is_none()
+            && self.keys != Some(false)
+            && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);
+        if self.keys == Some(true) && !has_keys {
+            return Err(Error::no_keys(&lake));
+        }
+
+        let mut options = self.options.clone();
+        options.schema = schema;
+        if has_keys {
+            options.columns.push(OptionalColumn::Key);
+        }
+        Ok(WritableTable {
+            lake,
+            opened,
+            options,
+        })
     }
 
     fn retention_options(&self) -> Option<RetentionOptions> {
@@ -346,7 +377,7 @@ impl ProducerBuilder {
                 "compact needs a retention, which may be up to 100 years".to_owned(),
             ));
         }
-        if self.group_commit && self.commit_interval < Cadence::MIN_INTERVAL {
+        if self.group_commit == Some(true) && self.commit_interval < Cadence::MIN_INTERVAL {
             return Err(Error::invalid(
                 "group_commit needs a commit_interval of at least 1 ms".to_owned(),
             ));

@@ -23,6 +23,12 @@ pub const FAILED: Metric = Metric {
     help: "Messages whose commit has failed",
 };
 
+pub const GROUP_COMMIT: Metric = Metric {
+    name: "s3mq_producer_group_commit",
+    kind: Max,
+    help: "1 while a producer takes part in group commit",
+};
+
 pub const REJECTED: Metric = Metric {
     name: "s3mq_producer_rejected_total",
     kind: Total,

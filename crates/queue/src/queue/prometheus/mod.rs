@@ -172,6 +172,7 @@ impl Page {
         );
         self.add(catalog::PENDING, &labels, producer.pending as f64);
         self.add(catalog::FAILED, &labels, producer.failed as f64);
+        self.add(catalog::GROUP_COMMIT, &labels, producer.group_commit.into());
     }
 
     pub(super) fn add_consumer(&mut self, table: &str, consumer: &ConsumerMetrics) {

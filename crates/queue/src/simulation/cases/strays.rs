@@ -119,6 +119,12 @@ fn log_cleanup_deletes_nothing_of_the_next_table() {
     .unwrap();
 }
 
+async fn open_writer(lake: &Lake, options: ProducerOptions) -> TransactionWriter {
+    let lake = lake.bound_to_one_table();
+    let opened = options.open_table(&lake).await.unwrap();
+    TransactionWriter::new(lake, options, &opened)
+}
+
 #[test]
 fn a_transaction_that_strays_into_the_next_table_is_set_back() {
     simulate(0, async |world| {
@@ -127,7 +133,8 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
             columns: vec![OptionalColumn::Key],
             ..ProducerOptions::default()
         };
-        let mut old = TransactionalProducer::open(&lake, options()).await.unwrap();
+        let mut old = open_writer(&lake, options()).await;
+        old.read_progress(&["copy".to_owned()]).await.unwrap();
         let from = |done: i64| {
             [Transaction {
                 app_id: "copy",
@@ -152,10 +159,9 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
             Err(CoreError::MadeAnew { .. })
         ));
         for _ in 0..2 {
-            let mut new = TransactionalProducer::open(&world.lake, options())
-                .await
-                .unwrap();
-            assert_eq!(new.last_txns(["copy"]).await.unwrap(), [None]);
+            let mut new = open_writer(&world.lake, options()).await;
+            let found = new.read_progress(&["copy".to_owned()]).await;
+            assert_eq!(found.unwrap()["copy"], None);
             // Beyond the newest entries, it is the kernel that finds them.
             world.produce_batches(Frozen::No, 30, SECOND / 100).await;
             sleep(5 * SECOND).await;
@@ -180,9 +186,7 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
                 schema,
                 ..ProducerOptions::default()
             };
-            let mut old = TransactionalProducer::open(&lake, options(columns("long")))
-                .await
-                .unwrap();
+            let mut old = open_writer(&lake, options(columns("long"))).await;
             let mut rows = Batch::new(columns("long").as_ref());
             rows.try_push(br#"{"id":1}"#).unwrap();
 
@@ -192,9 +196,7 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
 
             let (_connection, lake) = table(&bucket).await;
             delete_tables(std::slice::from_ref(&lake)).await.unwrap();
-            TransactionalProducer::open(&lake, options(next_schema))
-                .await
-                .unwrap();
+            open_writer(&lake, options(next_schema)).await;
             sleep(5 * SECOND).await;
             connection.freeze(Frozen::No);
 

@@ -65,7 +65,7 @@ fn require(
     name: &'static str,
     alternative: Remedy,
 ) -> Result<String, ConfigError> {
-    variable(name).ok_or(ConfigError::Missing(name, alternative.default_words()))
+    variable(name).ok_or(ConfigError::Missing(name, alternative.library_words()))
 }
 
 /// The fixed keys of the S3 backend, or the default chain if neither key is set.

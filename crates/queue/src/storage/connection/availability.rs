@@ -31,10 +31,6 @@ pub struct Availability {
     state: Mutex<State>,
 }
 
-// Released programs may rely on this trait. The compiler doesn't derive it, because a `Grace` is a
-// shared mutex.
-impl std::panic::UnwindSafe for Availability {}
-
 #[derive(Debug, Default)]
 struct State {
     waiting_requests: u32,

@@ -182,7 +182,8 @@ impl<'a> Request<'a> {
         } else {
             0
         };
-        if is_retryable && !self.gives_up_early() && self.timer.elapsed() < self.retry_timeout {
+        if is_retryable && !self.gives_up_early(&error) && self.timer.elapsed() < self.retry_timeout
+        {
             self.log_retry(&error, took);
             return Ok(());
         }
@@ -205,10 +206,13 @@ impl<'a> Request<'a> {
         }
     }
 
-    fn gives_up_early(&self) -> bool {
+    fn gives_up_early(&self, error: &Error) -> bool {
         match self.give_up {
             Some(GiveUp::AfterFailedReads(limit)) => self.failed_reads >= limit,
             Some(GiveUp::OnConflict) => self.last_outcome.status == Some(409),
+            Some(GiveUp::LikeObjectStore) => {
+                !failure::object_store_repeats_put(error, &self.last_outcome)
+            }
             None => false,
         }
     }

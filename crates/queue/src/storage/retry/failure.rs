@@ -39,6 +39,18 @@ pub(super) fn is_retryable(method: &str, error: &Error, outcome: &Outcome) -> bo
     }
 }
 
+/// Whether `object_store`'s own retries would repeat a conditional PUT. They don't after a timeout
+/// or a reset, since the store may have applied the request.
+pub(super) fn object_store_repeats_put(error: &Error, outcome: &Outcome) -> bool {
+    match outcome.status {
+        Some(status) => matches!(status, 408 | 429 | 500..=599),
+        None => matches!(
+            network_error(error),
+            Some(HttpErrorKind::Connect | HttpErrorKind::Request)
+        ),
+    }
+}
+
 /// How an attempt's connection failed, if it did. Unlike the error's text, this holds no URL.
 pub(super) fn network_error(error: &(dyn std::error::Error + 'static)) -> Option<HttpErrorKind> {
     std::iter::successors(Some(error), |cause| (*cause).source())

@@ -22,8 +22,7 @@ use crate::subscription::directory;
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{LEASE_POLL, SlotOwner};
 
-/// The state that a consumer shares with its handlers. [`crate::Subscription`] and
-/// [`crate::Receiver`] dereference to this handle.
+/// The state that a consumer shares with its handlers.
 #[derive(Debug)]
 pub struct SubscriptionHandle {
     pub(super) owner: Arc<SlotOwner>,
@@ -76,20 +75,6 @@ impl SubscriptionHandle {
             self.owner.changed.notify_one();
         }
         new
-    }
-
-    /// Acknowledges all messages up to the last of these, in table order.
-    pub(crate) fn ack_up_to(&self, messages: &Messages) -> Result<u64, CoreError> {
-        let subscription_type = self.owner.options.subscription_type;
-        if subscription_type.has_members() {
-            return Err(CoreError::NotCumulative {
-                name: self.owner.name.clone(),
-                subscription_type,
-            });
-        }
-        let new = self.owner.schedule.lock().ack_cumulative(messages);
-        self.owner.changed.notify_one();
-        Ok(new)
     }
 
     /// Refuses messages (a negative acknowledgement). They are delivered again after `nack_delay`,
@@ -182,8 +167,7 @@ impl SubscriptionHandle {
         self.owner.schedule.lock().mark_delete().is_none()
     }
 
-    /// How many streams have ended since a consumer last finished
-    /// ([`crate::Subscription::finish`]).
+    /// How many streams have ended since a consumer last finished.
     pub fn ended_streams(&self) -> u64 {
         self.owner.schedule.lock().ended.streams
     }

@@ -106,12 +106,6 @@ impl KeyOrder {
         }
     }
 
-    pub(super) fn acknowledged_before(&mut self, end: Offset) {
-        while let Some((&offset, _)) = self.refused.range(..end).next() {
-            self.release(offset);
-        }
-    }
-
     /// Releases the keys of the slots that this consumer has lost, even if it has got them back.
     pub(super) fn retain(&mut self, has: impl Fn(Slot) -> bool) {
         let lost = self.refused.iter().filter(|(_, (slot, _))| !has(*slot));

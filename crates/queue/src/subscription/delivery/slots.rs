@@ -594,13 +594,6 @@ impl OwnedSlots {
         new
     }
 
-    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not
-    /// acknowledged before.
-    pub(super) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
-        let held = self.held.get_mut(messages.slot());
-        held.map_or(0, |held| held.ack(0..messages.offsets().end, u64::MAX))
-    }
-
     /// How many gaps there are between acknowledged messages, over all slots.
     pub(super) fn holes(&self) -> usize {
         self.held.values().map(|held| held.cursor.holes()).sum()

@@ -90,6 +90,7 @@ impl Membership {
             released_slots: Vec::new(),
             coordinator: None,
             has_joined: false,
+            must_register: false,
         };
         let assignment = loop {
             match member.follow().await {
@@ -146,6 +147,9 @@ struct MemberTask {
     /// Whether joining is complete. From then on, the member must not create the subscription again
     /// if it is deleted.
     has_joined: bool,
+    /// Set by a takeover, since the previous coordinator may have run an earlier release, which
+    /// doesn't register the subscription.
+    must_register: bool,
 }
 
 impl MemberTask {
@@ -216,15 +220,20 @@ impl MemberTask {
         let assignment = match of_another {
             Some(assignment) => assignment,
             None => {
-                let mut coordinator = match self.coordinator.take() {
+                let coordinator = match self.coordinator.take() {
                     Some(coordinator) => coordinator,
                     None => self.take_over().await?,
                 };
-                let updated = coordinator
+                // The lease is kept through a failure. Otherwise this member would wait for its own
+                // lease to expire, and never notice that the failure lasts.
+                let coordinator = self.coordinator.insert(coordinator);
+                if self.must_register {
+                    register(&self.shared.lake, &self.shared.name).await?;
+                    self.must_register = false;
+                }
+                coordinator
                     .update_assignment(&self.shared, &mut self.changes, &mut self.member_watches)
-                    .await;
-                self.coordinator = Some(coordinator);
-                updated?
+                    .await?
             }
         };
 
@@ -354,10 +363,7 @@ impl MemberTask {
         let taken = object
             .take(&mut self.watch, &holder(self.id), options.lease, next)
             .await?;
-        if self.has_joined {
-            // The previous coordinator may have run an earlier release, which doesn't register.
-            register(lake, name).await?;
-        }
+        self.must_register = self.has_joined;
         self.changes.members_changed();
         Ok(Coordinator::new(taken, &self.shared))
     }

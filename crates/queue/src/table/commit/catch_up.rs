@@ -26,11 +26,18 @@ impl Committer {
     /// # Errors
     /// The errors of [`Committer::commit`], which would fail in the same way.
     pub(crate) async fn catch_up(&mut self) -> Result<(), CoreError> {
+        self.catch_up_for(&mut Fixed::default()).await
+    }
+
+    /// Like [`Committer::catch_up`], and shows each entry to `proposal`.
+    pub(crate) async fn catch_up_for<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+    ) -> Result<(), P::Error> {
         // Only the expected entries are requested at first, so that the GET of the free version
         // comes last. The later that GET is, the less time others have to take the version.
         let at_once = self.expected_entries().max(1);
-        self.read_without_commit(&mut Fixed::default(), at_once)
-            .await?;
+        self.read_without_commit(proposal, at_once).await?;
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use super::{
 use crate::error::CoreError;
 use crate::log::cleaned::has_expired_before;
 use crate::log::data_files::{restrict_stats, store_again_if_old};
-use crate::log::entry::{Entry, Writer, with_table_info};
+use crate::log::entry::{Entry, TableInfo, Writer, with_table_info};
 use crate::log::requests::Written;
 use crate::storage::{Backoff, MAX_BACKOFF};
 use crate::table::proposal::Proposal;
@@ -192,14 +192,13 @@ impl Committer {
             id: proposal.commit_id(),
             last_append: None,
         });
-        let table_id = self.lake.table_id();
-        let entry = with_table_info(
-            proposal.entry(),
-            table_id,
-            self.appends_since,
-            self.last_deletion,
+        let info = TableInfo {
+            table_id: self.lake.table_id(),
+            appends_since: self.appends_since,
+            last_deletion: self.last_deletion,
             writer,
-        );
+        };
+        let entry = with_table_info(proposal.entry(), info);
 
         let began = BootInstant::now();
         let (written, puts_sent) = self

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::low_level::RetentionOptions;
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::{Confirmation, Error, QueueProducer};
 use tokio::time::{sleep, timeout};
 
@@ -82,11 +82,10 @@ async fn run_producer(
 ) -> Result<(), Error> {
     let began = world.record().now();
     let client = world.connect(round_trip).await;
-    let mut builder = client
-        .queue
-        .producer()
-        .commit_interval(plan.interval)
-        .group_commit(plan.group_commit);
+    let mut builder = client.queue.producer().commit_interval(plan.interval);
+    if let Some(group_commit) = plan.group_commit {
+        builder = builder.group_commit(group_commit);
+    }
     if let Some(interval) = world.history.checkpoint_interval {
         builder = builder.checkpoint_interval(interval);
     }

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
-use s3mq_queue::command::ProducerSettings;
+use s3mq_queue::command::{ProducerOptions, RetentionOptions};
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
-use s3mq_queue::{ErrorKind, Queue, QueueConsumer, RetentionOptions, StartAt};
+use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt};
 use tokio::time::sleep;
 
 use super::proxy::behind;
@@ -101,7 +101,7 @@ async fn a_producer_that_comes_back_reads_what_it_missed_and_commits_after_it() 
     fill(&queue, 1, 0).await;
     let (proxy, slow) = behind(&queue, &stall_and_count(130)).await;
     let held_up = open_producer(&slow, 1).await;
-    let mut free = ReportingProducer::open(&queue, ProducerSettings::default()).await;
+    let mut free = ReportingProducer::open(&queue, ProducerOptions::default()).await;
     fill(&queue, 400, 0).await;
     free.append(0).await;
     assert_eq!(free.close().await.totals.last_version, Some(403));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::ProducerSettings;
+use s3mq_queue::command::ProducerOptions;
 use s3mq_queue::{Error, ErrorKind, Queue};
 use tokio::task::JoinSet;
 
@@ -20,7 +20,7 @@ enum Committing {
 
 /// Sends numbered batches one after the other, and the end of the stream.
 async fn send_stream(queue: Queue, batches: usize, committing: Committing) -> ProducerReport {
-    let mut settings = ProducerSettings::default();
+    let mut settings = ProducerOptions::default();
     settings.producer_id = 7;
     settings.checkpoint_interval = 0;
     if committing == Committing::InGroup {

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
-use s3mq_queue::command::ProducerSettings;
+use s3mq_queue::command::{ProducerOptions, Writers};
 use s3mq_queue::storage::Purpose;
-use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt, Writers};
+use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt};
 use s3mq_server::{Faults, Model};
 
 use crate::common::TestStore;
@@ -54,7 +54,7 @@ async fn send_paced(mut producer: ReportingProducer, batches: usize) {
 
 /// Streams batches from `writer` to `reader`, and checks that each message comes once and in order.
 async fn stream(writer: &Queue, reader: &Queue, batches: usize) {
-    let mut settings = ProducerSettings::default();
+    let mut settings = ProducerOptions::default();
     settings.append_to_existing = true;
     let producer = ReportingProducer::open(writer, settings).await;
     let mut consumer = consumer(reader, StartAt::Latest).await;

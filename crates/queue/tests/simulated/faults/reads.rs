@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use s3mq_queue::command::{LostFile, Received, RetentionOptions};
 use s3mq_queue::storage::Purpose;
-use s3mq_queue::{ErrorKind, LostFile, Queue, QueueConsumer, Received, RetentionOptions};
+use s3mq_queue::{ErrorKind, Queue, QueueConsumer};
 
 use super::proxy::behind_with_short_timeouts;
 use super::{Faulty, file_gets, gets_of_entry, is_failed_request, rule};

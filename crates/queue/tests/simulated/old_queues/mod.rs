@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use s3mq_queue::low_level::{CheckpointOptions, Maintained, RetentionOptions};
+use s3mq_queue::Maintained;
+use s3mq_queue::command::{CheckpointOptions, RetentionOptions};
 use s3mq_queue::{ProducerBuilder, Queue, QueueProducer, Schema, StartAt, SubscriptionType};
 use s3mq_testkit::bucket::{Bucket, Connection, Counts, Frozen, Of};
 use serde_json::{Value, json};

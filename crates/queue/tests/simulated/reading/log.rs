@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::ProducerSettings;
+use s3mq_queue::command::{CheckpointOptions, ProducerOptions, Received};
 use s3mq_queue::storage::Purpose;
-use s3mq_queue::{CheckpointOptions, ErrorKind, Queue, Received, StartAt};
+use s3mq_queue::{ErrorKind, Queue, StartAt};
 
 use crate::common::TestStore;
 use crate::support::*;
@@ -260,7 +260,7 @@ async fn requests_per_version_do_not_grow_with_the_table(store: &TestStore) {
             ..Default::default()
         };
         checkpoint_with(&queue, versions, options).await;
-        let mut settings = ProducerSettings::default();
+        let mut settings = ProducerOptions::default();
         settings.checkpoint_interval = 0;
         let producer = ReportingProducer::open(&queue, settings).await;
         let commits = producer.send_each(COMMITS).await.totals.commits;

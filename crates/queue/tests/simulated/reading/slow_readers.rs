@@ -1,6 +1,7 @@
 //! Readers that are held up while the log is cleaned.
 
-use s3mq_queue::{ErrorKind, Received, StartAt};
+use s3mq_queue::command::Received;
+use s3mq_queue::{ErrorKind, StartAt};
 
 use crate::common::TestStore;
 use crate::support::*;

@@ -1,6 +1,7 @@
 //! Tables whose log can't deliver their rows.
 
-use s3mq_queue::{CheckpointOptions, ErrorKind, Queue, StartAt, SubscriptionType};
+use s3mq_queue::command::CheckpointOptions;
+use s3mq_queue::{ErrorKind, Queue, StartAt, SubscriptionType};
 
 use super::columns::{file, strings};
 use crate::common::TestStore;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::{PacedProducer, ProducerSettings};
+use s3mq_queue::command::{PacedProducer, ProducerOptions};
 use s3mq_queue::{Error, ErrorKind, Queue};
 
 use crate::common::TestStore;
@@ -82,7 +82,7 @@ async fn a_change_that_takes_data_away_is_named(store: &TestStore) {
         // bytes.
         let consumer = queue.consumer_with(consumer_settings()).await;
         let interval = Duration::from_secs(1);
-        let producer = PacedProducer::open(&queue, ProducerSettings::default(), interval).await;
+        let producer = PacedProducer::open(&queue, ProducerOptions::default(), interval).await;
 
         for error in [while_reading, consumer.unwrap_err(), producer.unwrap_err()] {
             assert_error(&error, ErrorKind::Unsupported, named);

@@ -1,6 +1,6 @@
 //! A consumer that asks for the end of the log tells a quiet table from one that was made anew.
 
-use s3mq_queue::Received;
+use s3mq_queue::command::Received;
 
 use crate::common::TestStore;
 use crate::support::*;

@@ -4,7 +4,6 @@ use s3mq_queue::{ErrorKind, Position, StartAt};
 
 use super::*;
 use crate::common::deletion_vectors::*;
-use crate::common::objects::TableLocation;
 
 #[s3mq_testkit::test]
 async fn each_kind_of_vector_is_applied_to_each_part_of_its_file() {
@@ -15,7 +14,7 @@ async fn each_kind_of_vector_is_applied_to_each_part_of_its_file() {
         |url| vector("p", &format!("{url}/{FILE}")),
     ];
     for kind in kinds {
-        let table = table(store, true, |location| kind(&location.table_url())).await;
+        let table = table(store, true, |location| kind(&location.url())).await;
         let queue = table.queue().await;
 
         // With room for one byte, a file is decoded row by row.

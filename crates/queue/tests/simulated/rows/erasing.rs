@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use s3mq_queue::{RetentionOptions, StartAt};
+use s3mq_queue::StartAt;
+use s3mq_queue::command::RetentionOptions;
 
 use super::*;
 use crate::support::{data_files, entry, put};

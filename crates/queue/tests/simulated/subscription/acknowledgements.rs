@@ -18,7 +18,7 @@ on_every_store!(
 );
 
 /// With real threads, the dispatcher may refill the inbox before the last acknowledgement. So only
-/// this test's twin in `compat`, which has no dispatcher, also runs on MinIO.
+/// this test's twin in `batches`, which has no dispatcher, also runs on MinIO.
 #[s3mq_testkit::test]
 async fn too_many_gaps_stop_new_messages() {
     let store = &TestStore::embedded().await;
@@ -124,6 +124,46 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
     assert_eq!(after.backlog, 0, "{after:?}");
     assert_eq!(after.unacknowledged, 0, "{after:?}");
     assert_eq!(after.ack_holes, 0, "{after:?}");
+}
+
+#[s3mq_testkit::test]
+async fn the_backlog_is_as_old_as_its_oldest_unacknowledged_message() {
+    const MINUTE: Duration = Duration::from_secs(60);
+    let store = &TestStore::embedded().await;
+    for kind in [
+        SubscriptionType::Exclusive,
+        SubscriptionType::Shared,
+        SubscriptionType::KeyShared,
+    ] {
+        let queue = new_queue(store, "late");
+        let builder = billing(&queue).subscription_type(kind).lease(LONG);
+        let mut monitor = queue.monitor("billing").unwrap();
+        let mut oldest_minutes = async || {
+            let stats = monitor.stats().await.unwrap();
+            let seconds = stats.oldest_unacknowledged_seconds?;
+            Some((seconds + 30) / 60)
+        };
+        send(&queue, 1, 1).await;
+        let mut subscription = open(&builder).await;
+        next(&mut subscription, 4).await.ack();
+        subscription.close().await.unwrap();
+        tokio::time::sleep(10 * MINUTE).await;
+        assert_eq!(oldest_minutes().await, Some(10), "a part of a file");
+
+        let mut subscription = open(&builder).await;
+        next(&mut subscription, 6).await.ack();
+        subscription.close().await.unwrap();
+        assert_eq!(oldest_minutes().await, None);
+
+        for version in 3..6 {
+            put(store, &entry(&queue, version), r#"{"commitInfo":{}}"#).await;
+        }
+        tokio::time::sleep(20 * MINUTE).await;
+        send(&queue, 1, 1).await;
+        tokio::time::sleep(5 * MINUTE).await;
+        send(&queue, 1, 1).await;
+        assert_eq!(oldest_minutes().await, Some(5), "after empty versions");
+    }
 }
 
 /// The table gets versions without messages, as when retention runs and nobody sends.

@@ -25,6 +25,7 @@ on_every_store!(
     a_member_in_reserve_ends_with_the_others,
     a_subscription_from_before_its_table_goes_on_when_a_member_joins,
     a_member_that_crashes_leaves_its_messages_to_others,
+    a_new_coordinator_fails_at_a_damaged_registration,
 );
 
 const KEYS: u64 = 40;
@@ -118,7 +119,7 @@ struct Member {
 }
 
 impl Member {
-    fn spawn(queue: &Queue, settings: SubscriptionSettings, handled: &Handled) -> Self {
+    fn spawn(queue: &Queue, settings: SubscriptionOptions, handled: &Handled) -> Self {
         let must_leave = Arc::new(AtomicBool::new(false));
         let work = Self::run(queue.clone(), settings, handled.clone(), must_leave.clone());
         Self {
@@ -129,7 +130,7 @@ impl Member {
 
     async fn run(
         queue: Queue,
-        settings: SubscriptionSettings,
+        settings: SubscriptionOptions,
         handled: Handled,
         must_leave: Arc<AtomicBool>,
     ) -> usize {
@@ -357,6 +358,27 @@ async fn a_subscription_from_before_its_table_goes_on_when_a_member_joins(store:
     first.drain().await;
     let _second = open_with(&queue, &settings).await;
     assert!(first.is_done().await, "the acknowledgements are gone");
+}
+
+async fn a_new_coordinator_fails_at_a_damaged_registration(store: &TestStore) {
+    let queue = new_queue(store, "damaged-registration");
+    send_each(&queue, 0).await;
+    let builder = billing(&queue).subscription_type(Shared);
+    let builder = builder.lease(Duration::from_secs(2));
+    let coordinator = open(&builder).await;
+    let mut successor = open(&builder).await;
+    let name = "00000000-0000-0000-0000-000000000000.json";
+    let key = key_in(
+        &queue,
+        &format!("_s3mq/subscriptions/billing/members/{name}"),
+    );
+    put(store, &key, r#"{"generation":0,"hol"#).await;
+
+    drop(coordinator);
+
+    let error = in_time(successor.receive()).await.unwrap_err();
+    let advice = format!("{name}: this object is damaged; delete it");
+    assert!(error.to_string().contains(&advice), "{error}");
 }
 
 async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) {

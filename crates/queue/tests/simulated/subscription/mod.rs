@@ -5,6 +5,7 @@
 
 mod acknowledgements;
 mod backlog;
+mod batches;
 mod dead_letters;
 mod key_order;
 mod members;
@@ -14,10 +15,12 @@ mod refusals;
 use std::time::Duration;
 
 use object_store::path::Path;
-use s3mq_queue::command::{Dispatch, Inbox, OpenSubscription, SubscriptionSettings};
+use s3mq_queue::command::{
+    Delivery, Dispatch, Inbox, Messages, OpenSubscription, SubscriptionOptions, SubscriptionStats,
+};
 use s3mq_queue::{
-    Delivery, ErrorKind, MessageBatch, Messages, Queue, QueueSubscription, StartAt,
-    SubscriptionBuilder, SubscriptionStats, SubscriptionType,
+    ErrorKind, MessageBatch, Queue, QueueSubscription, StartAt, SubscriptionBuilder,
+    SubscriptionType,
 };
 use tokio::time::{sleep, timeout};
 
@@ -94,19 +97,19 @@ pub(crate) async fn take_lease_away(store: &TestStore, queue: &Queue) {
 }
 
 /// The delays of [`billing`] with a long lease, for the calls of the `s3mq` command.
-fn settings(subscription_type: SubscriptionType) -> SubscriptionSettings {
-    SubscriptionSettings {
+fn settings(subscription_type: SubscriptionType) -> SubscriptionOptions {
+    SubscriptionOptions {
         subscription_type,
         consumer: consumer_settings(),
         lease: LONG,
         ack_interval: ACK_INTERVAL,
         nack_delay: NACK_DELAY,
-        ..SubscriptionSettings::default()
+        ..SubscriptionOptions::default()
     }
 }
 
 /// Opens `billing` as the `s3mq` command does. It delivers nothing before it dispatches.
-async fn open_with(queue: &Queue, settings: &SubscriptionSettings) -> OpenSubscription {
+async fn open_with(queue: &Queue, settings: &SubscriptionOptions) -> OpenSubscription {
     let name = "billing".parse().unwrap();
     queue
         .subscription_with(name, settings.clone())
@@ -122,7 +125,7 @@ struct Worker {
 }
 
 impl Worker {
-    async fn open(queue: &Queue, settings: &SubscriptionSettings, inbox_size: usize) -> Self {
+    async fn open(queue: &Queue, settings: &SubscriptionOptions, inbox_size: usize) -> Self {
         let (dispatch, mut inboxes) = open_with(queue, settings).await.dispatch(1, inbox_size);
         Self {
             dispatch,

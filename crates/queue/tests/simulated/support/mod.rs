@@ -9,9 +9,9 @@ mod sending;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
-use s3mq_queue::command::Problem;
+use s3mq_queue::command::{CheckpointOptions, PreloadOptions, Problem, Writers};
 use s3mq_queue::storage::Store;
-use s3mq_queue::{CheckpointOptions, Error, ErrorKind, PreloadOptions, Queue, Writers};
+use s3mq_queue::{Error, ErrorKind, Queue};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::receiving::*;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use s3mq_queue::command::ConsumerSettings;
+use s3mq_queue::command::{
+    ConsumerOptions, LostFile, Poll, ProducerEpoch, Received, ReceivedBatch,
+};
 use s3mq_queue::{
-    ConsumerBuilder, Error, ErrorKind, LostFile, MessageBatch, Poll, Position, ProducerEpoch,
-    Queue, QueueConsumer, Received, ReceivedBatch, StartAt,
+    ConsumerBuilder, Error, ErrorKind, MessageBatch, Position, Queue, QueueConsumer, StartAt,
 };
 use tokio::time::timeout;
 
@@ -32,8 +33,8 @@ pub(crate) async fn open_consumer_at(queue: &Queue, start: StartAt) -> QueueCons
 }
 
 /// The settings of a consumer of bytes, for the options that the builder doesn't have.
-pub(crate) fn consumer_settings() -> ConsumerSettings {
-    let mut settings = ConsumerSettings::default();
+pub(crate) fn consumer_settings() -> ConsumerOptions {
+    let mut settings = ConsumerOptions::default();
     settings.poll = Poll::Adaptive {
         expected: EXPECTED_INTERVAL,
     };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::{PacedProducer, ProducerSettings};
-use s3mq_queue::{Appended, Notice, ProducerBuilder, ProducerEpoch, Queue, QueueProducer};
+use s3mq_queue::command::{Appended, Notice, PacedProducer, ProducerEpoch, ProducerOptions};
+use s3mq_queue::{ProducerBuilder, Queue, QueueProducer};
 use tokio::sync::mpsc;
 
 /// The ten messages of the batch with this number, such as `3.0` to `3.9`.
@@ -75,7 +75,7 @@ pub(crate) struct ProducerReport {
 }
 
 impl ReportingProducer {
-    pub(crate) async fn open(queue: &Queue, mut settings: ProducerSettings) -> Self {
+    pub(crate) async fn open(queue: &Queue, mut settings: ProducerOptions) -> Self {
         let (sender, incoming) = mpsc::unbounded_channel();
         settings.notices = Some(sender);
         let checkpoint_interval = settings.checkpoint_interval;

@@ -1,5 +1,8 @@
-//! Follows a table with the library's `read_commit_entry`: asks for the next version at fixed
-//! times, and reads its files before it asks for another.
+//! Follows a table with the library's `read_commit_entry`: asks for the next version, and reads
+//! its files before it asks for another.
+//!
+//! The library has no consumer that waits, so the polls are timed as those of our own client on a
+//! store without notifications.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -9,11 +12,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use s3mq_clock::BootInstant;
+use s3mq_clock::{BootInstant, monotonic_ns};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{data_file, failed_call};
+use crate::consume::discovery::{PollSchedule, RequestTimes};
 use crate::consume::fetch::FileFetch;
 use crate::consume::inflight::FileReservation;
 use crate::consume::options::{ConsumerOptions, Start};
@@ -31,9 +35,9 @@ use crate::table::open::open_if_there;
 /// How many files of one version are read at the same time. They are delivered in order.
 const FILES_AT_ONCE: usize = 8;
 
-/// The log is listed once it has had no new version for this many polls, and for at least
-/// [`MIN_IDLE`]. By default, that is ten commit intervals.
-const IDLE_POLLS: u32 = 100;
+/// The log is listed once it has had no new version for this many of the poll's intervals, and for
+/// at least [`MIN_IDLE`].
+const IDLE_INTERVALS: u32 = 10;
 const MIN_IDLE: Duration = Duration::from_secs(5);
 
 /// A consumer on the deltalake library.
@@ -48,7 +52,7 @@ pub struct DeltalakeConsumer {
 
 impl DeltalakeConsumer {
     /// Opens a consumer, which waits for the table if there is none. Of the `options`, it uses only
-    /// the start, the interval of the polls, the columns to read and the clock.
+    /// the start, the way of polling, the columns to read and the clock.
     pub fn open(
         queue: &Queue,
         options: ConsumerOptions,
@@ -113,6 +117,13 @@ fn items_of(version: Option<Version>) -> BoxStream<'static, Result<Option<Receiv
         .boxed()
 }
 
+/// A log entry that was awaited.
+struct FoundEntry {
+    bytes: Bytes,
+    /// The poll that found the entry; `None` if a check of the log did.
+    poll: Option<RequestTimes>,
+}
+
 /// Finds the versions of a table, one after the other.
 struct Poller {
     lake: Lake,
@@ -120,6 +131,7 @@ struct Poller {
     /// The awaited version.
     next: u64,
     schema: CurrentSchema,
+    schedule: PollSchedule,
     check_now: Arc<Notify>,
 }
 
@@ -136,17 +148,22 @@ impl Poller {
         if let Some(table) = &table {
             schema.begin(&lake, table)?;
         }
+        let prefetch_bytes = 0;
+        let unnotified = lake.without_notifications();
+        let schedule =
+            PollSchedule::new(&unnotified, options.poll, prefetch_bytes, &options.anchor);
         Ok(Self {
             lake,
             options,
             next,
             schema,
+            schedule,
             check_now: Arc::default(),
         })
     }
 
     async fn next_version(&mut self) -> Result<Option<Version>, CoreError> {
-        let Some(bytes) = self.wait_for_entry().await? else {
+        let Some(FoundEntry { bytes, poll }) = self.wait_for_entry().await? else {
             return Ok(None);
         };
         let discovered_us = self.options.anchor.now_us();
@@ -158,7 +175,11 @@ impl Poller {
         check_entry(&self.lake, &entry).await?;
         self.refuse_removed_rows(&entry)?;
         self.schema.follow(&self.lake, version, &entry)?;
-        self.lake.count_discovery(false);
+        let was_overtaken = false;
+        match poll {
+            Some(times) => self.schedule.hit(version, &entry, times, was_overtaken),
+            None => self.schedule.passed(version, &entry),
+        }
         self.next += 1;
 
         let end = entry.end.map(|end| EndOfStream { version, ..end });
@@ -213,24 +234,32 @@ impl Poller {
 
     /// Polls until the awaited entry is there. Returns `None` if `check_now` was notified, and the
     /// log has nothing more.
-    async fn wait_for_entry(&self) -> Result<Option<Bytes>, CoreError> {
-        let interval = self.options.poll.interval();
-        let idle = MIN_IDLE.max(interval * IDLE_POLLS);
+    async fn wait_for_entry(&mut self) -> Result<Option<FoundEntry>, CoreError> {
+        let idle = MIN_IDLE.max(self.options.poll.interval() * IDLE_INTERVALS);
         let mut check_at = Instant::now() + idle;
         loop {
-            let polled_at = Instant::now();
-            let mut entry = self.poll().await?;
-            if entry.is_none() && polled_at >= check_at {
-                entry = self.check_log().await?;
-                check_at = Instant::now() + idle;
-            }
-            if entry.is_some() {
-                return Ok(entry);
-            }
             tokio::select! {
                 biased;
                 () = self.check_now.notified() => return self.check_log().await,
-                () = tokio::time::sleep_until(polled_at + interval) => {}
+                () = self.schedule.until_due(self.next) => {}
+            }
+            let at_ns = monotonic_ns();
+            let entry = self.poll().await?;
+            let times = RequestTimes {
+                at_ns,
+                answered_ns: monotonic_ns(),
+            };
+            if let Some(bytes) = entry {
+                let poll = Some(times);
+                return Ok(Some(FoundEntry { bytes, poll }));
+            }
+            self.schedule.miss(self.next, times);
+
+            if Instant::now() >= check_at {
+                if let Some(found) = self.check_log().await? {
+                    return Ok(Some(found));
+                }
+                check_at = Instant::now() + idle;
             }
         }
     }
@@ -243,10 +272,10 @@ impl Poller {
     /// Lists the log, and returns the awaited entry if it is there by now. Fails if the table is
     /// gone, or has a later version but not the awaited one. To polls, both look like an idle
     /// table.
-    async fn check_log(&self) -> Result<Option<Bytes>, CoreError> {
+    async fn check_log(&self) -> Result<Option<FoundEntry>, CoreError> {
         let later = self.lake.list_versions(Some(self.next), 1).await?;
-        if let Some(entry) = self.poll().await? {
-            return Ok(Some(entry));
+        if let Some(bytes) = self.poll().await? {
+            return Ok(Some(FoundEntry { bytes, poll: None }));
         }
         // The last entry that was read shows whether the table is still the same.
         if let Some(last) = self.next.checked_sub(1) {

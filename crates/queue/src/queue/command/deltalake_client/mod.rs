@@ -1,8 +1,8 @@
 //! A producer and a consumer on the ordinary calls of the deltalake library, so that a bench can
 //! measure that library beside our own client (`docs/decisions/0020`).
 //!
-//! They have no hedges, notifications, aimed polls, pipeline or group commit. They share the
-//! store's connection with our client, and so its credentials, its retries and its counters. Their
+//! They have no hedges, notifications, pipeline or group commit. They share the
+//! store's connection with our client, and so its credentials and its counters. Their
 //! commits have our tags and stamps, so either client's consumer can measure the other's producer.
 //!
 //! The library starts threads of its own, so this client can't run in a simulation.
@@ -10,20 +10,22 @@
 mod consumer;
 mod data_file;
 mod producer;
+mod store;
 mod table;
+mod upkeep;
 mod writer;
 
 use std::error::Error;
 
 pub use self::consumer::DeltalakeConsumer;
 pub use self::producer::DeltalakeProducer;
-pub use self::table::DELTALAKE_CHECKPOINT_INTERVAL;
+pub use self::upkeep::DELTALAKE_RELOAD_INTERVAL;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 
 /// The most bytes of messages in one commit, which is the size of the library's own largest files.
-/// The library has no pipeline, so with the limit of our own batches it could never send more than
-/// 8 MiB in the time of a commit.
+/// A batch grows beyond 8 MiB only while it waits for the previous commit. The library has no
+/// pipeline, so it could otherwise never send more than that in the time of a commit.
 pub const DELTALAKE_MAX_BATCH_BYTES: usize = 100 << 20;
 
 /// The error for a failed call of the library. `what` says what the call was for.

@@ -1,5 +1,5 @@
-//! Runs a [`TableWriter`] in a task. The library blocks its task while it writes a checkpoint, and
-//! the caller has to keep reporting its progress meanwhile.
+//! Runs a [`TableWriter`] in a task. The caller has to keep reporting its progress while a commit
+//! is under way.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::writer::{TableWriter, Totals};
+use super::writer::TableWriter;
 use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::ProducerEpoch;
@@ -25,7 +25,9 @@ pub struct DeltalakeProducer {
     /// The number of committed batches. The caller closes a batch once all earlier batches are
     /// counted here.
     pub committed_batches: watch::Receiver<u64>,
-    totals: watch::Receiver<Totals>,
+    /// How long the PUT of each log entry took, in microseconds.
+    pub put_times_us: mpsc::UnboundedReceiver<i64>,
+    totals: watch::Receiver<Appended>,
     orders: mpsc::Sender<Order>,
     /// The only task, which is aborted when the producer is dropped.
     task: JoinSet<Result<(), CoreError>>,
@@ -43,20 +45,19 @@ impl DeltalakeProducer {
         queue: &Queue,
         options: ProducerOptions,
     ) -> BoxFuture<'static, Result<Self, Error>> {
-        let queue = queue
-            .bound_to_one_table()
-            .for_deltalake(options.checkpoint_interval);
+        let queue = queue.bound_to_one_table().for_deltalake();
         Box::pin(async move {
-            let writer = TableWriter::open(queue.lake, options).await?;
-            Ok(Self::start(writer))
+            let (sender, put_times_us) = mpsc::unbounded_channel();
+            let writer = TableWriter::open(queue.lake, options, sender).await?;
+            Ok(Self::start(writer, put_times_us))
         })
     }
 
-    fn start(writer: TableWriter) -> Self {
+    fn start(writer: TableWriter, put_times_us: mpsc::UnboundedReceiver<i64>) -> Self {
         let epoch = writer.epoch;
         let cold_open = writer.cold_open;
         let (batch_counter, committed_batches) = watch::channel(0);
-        let (totals_sender, totals) = watch::channel(Totals::default());
+        let (totals_sender, totals) = watch::channel(Appended::default());
         let (orders, received) = mpsc::channel(1);
 
         let mut task = JoinSet::new();
@@ -65,6 +66,7 @@ impl DeltalakeProducer {
             epoch,
             cold_open,
             committed_batches,
+            put_times_us,
             totals,
             orders,
             task,
@@ -87,14 +89,9 @@ impl DeltalakeProducer {
     }
 
     /// The totals of the commits so far. `commit_retries` counts the commits that the library has
-    /// given up in a race, and that were tried again.
+    /// given up, and that were tried again.
     pub fn appended(&self) -> Appended {
-        self.totals.borrow().appended
-    }
-
-    /// The number of checkpoints that the library has written.
-    pub fn checkpoints(&self) -> u64 {
-        self.totals.borrow().checkpoints
+        *self.totals.borrow()
     }
 
     /// Waits for the end of the task.
@@ -111,16 +108,16 @@ async fn run(
     mut writer: TableWriter,
     mut orders: mpsc::Receiver<Order>,
     committed_batches: watch::Sender<u64>,
-    totals: watch::Sender<Totals>,
+    totals: watch::Sender<Appended>,
 ) -> Result<(), CoreError> {
     while let Some(order) = orders.recv().await {
         let Order::Append(batch) = order else {
             writer.end().await?;
-            totals.send_replace(writer.totals);
+            totals.send_replace(writer.appended);
             break;
         };
         writer.append(*batch).await?;
-        totals.send_replace(writer.totals);
+        totals.send_replace(writer.appended);
         committed_batches.send_modify(|batches| *batches += 1);
     }
     Ok(())

@@ -13,36 +13,25 @@ use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open;
 use crate::table::ownership::IfForeign;
 
-/// The number of versions between two of the library's checkpoints, unless the user chooses one.
-pub const DELTALAKE_CHECKPOINT_INTERVAL: u64 = 100;
-
-/// The table property from which the library takes its checkpoint interval.
-const CHECKPOINT_INTERVAL: &str = "delta.checkpointInterval";
 /// The table property with the number of columns that get statistics.
 const INDEXED_COLUMNS: &str = "delta.dataSkippingNumIndexedCols";
 
 #[doc(hidden)]
 impl Queue {
-    /// Marks the table that this queue creates as one for the deltalake client. The library then
-    /// writes a checkpoint every `checkpoint_interval` versions.
+    /// Marks the table that this queue creates as one for the deltalake client.
     #[must_use]
-    pub fn for_deltalake(mut self, checkpoint_interval: u64) -> Self {
-        let mut properties = vec![
+    pub fn for_deltalake(mut self) -> Self {
+        self.lake.more_properties = vec![
             (CLIENT, DELTALAKE.to_owned()),
             // No consumer uses statistics, and the library would parse them after every commit.
             (INDEXED_COLUMNS, "0".to_owned()),
         ];
-        // The property can't turn checkpoints off. An option of each commit does that.
-        if checkpoint_interval > 0 {
-            properties.push((CHECKPOINT_INTERVAL, checkpoint_interval.to_string()));
-        }
-        self.lake.more_properties = properties;
         self
     }
 }
 
 /// Creates the table if it doesn't exist. Fails unless it was made for the deltalake client, and
-/// for the columns and the checkpoint interval of `options`.
+/// for the columns of `options`.
 pub(super) async fn prepare(lake: &Lake, options: &ProducerOptions) -> Result<(), CoreError> {
     let columns = options.columns.iter().map(|column| column.described());
     let columns: Vec<_> = columns.collect();
@@ -54,18 +43,5 @@ pub(super) async fn prepare(lake: &Lake, options: &ProducerOptions) -> Result<()
                       new path, where it creates one";
         return Err(Access::Write.refused(lake, reason));
     }
-    check_columns(lake, &metadata, &options.columns)?;
-
-    let wanted = options.checkpoint_interval;
-    let stored = metadata.configuration.get(CHECKPOINT_INTERVAL);
-    let stored = stored.and_then(|interval| interval.parse().ok());
-    let stored = stored.unwrap_or(DELTALAKE_CHECKPOINT_INTERVAL);
-    if wanted > 0 && wanted != stored {
-        let reason = format!(
-            "it was created with a checkpoint interval of {stored}, and not {wanted}; use that \
-             interval, or another path"
-        );
-        return Err(Access::Write.refused(lake, reason));
-    }
-    Ok(())
+    check_columns(lake, &metadata, &options.columns)
 }

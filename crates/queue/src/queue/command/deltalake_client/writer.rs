@@ -5,32 +5,38 @@
 
 use std::time::Duration;
 
-use deltalake::kernel::transaction::{CommitBuilder, CommitProperties, TransactionError};
+use deltalake::kernel::transaction::{
+    CommitBuilder, CommitProperties, PostCommit, TransactionError,
+};
 use deltalake::kernel::{Action, Add};
 use deltalake::protocol::{DeltaOperation, SaveMode};
-use deltalake::table::state::DeltaTableState;
 use deltalake::writer::{DeltaWriter, RecordBatchWriter};
 use deltalake::{DeltaResult, DeltaTable, DeltaTableError};
+use futures::future::join;
 use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use uuid::Uuid;
 
+use super::store::{self, FailedUpload, PutTimes};
+use super::upkeep::Upkeep;
 use super::{failed_call, table};
 use crate::data::batch::Batch;
 use crate::data::parquet_file::for_deltalake::{record_batch, writer_properties};
 use crate::data::stamps::ProducerStamps;
 use crate::error::{CoreError, shortened};
+use crate::log::entries::Entries;
 use crate::log::entry::{
     COMMIT_ID, COMMIT_SENT_US, END, EndOfStream, Origin, ProducerEpoch, STAMPS, TABLE_ID,
     tags_of_origin,
 };
-use crate::log::lake::{Creator, Lake};
+use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::produce::notice::{Notice, notify};
 use crate::produce::options::ProducerOptions;
 use crate::produce::progress::Appended;
-use crate::storage::one_line;
+use crate::storage::{RequestFailed, one_line};
 use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::identity::IdentityCheck;
 use crate::table::open::open;
@@ -42,14 +48,6 @@ const RETRIES: usize = 15;
 /// this size.
 const SLICE_BYTES: usize = 1 << 20;
 
-/// The running totals of a producer.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Totals {
-    /// `commit_retries` counts the commits that the library has given up.
-    pub appended: Appended,
-    pub checkpoints: u64,
-}
-
 /// A field of a `commitInfo`, with its value.
 type InfoField = (&'static str, Value);
 
@@ -58,6 +56,8 @@ pub(super) struct TableWriter {
     options: ProducerOptions,
     table: DeltaTable,
     writer: RecordBatchWriter,
+    failed_upload: FailedUpload,
+    upkeep: Upkeep,
     identity: IdentityCheck,
     /// When the table was last known to be the one that was opened.
     confirmed_at: BootInstant,
@@ -68,17 +68,24 @@ pub(super) struct TableWriter {
     pub epoch: ProducerEpoch,
     /// How long the library took to load the table.
     pub cold_open: Duration,
-    pub totals: Totals,
+    /// `commit_retries` counts the commits that the library has given up.
+    pub appended: Appended,
 }
 
 impl TableWriter {
     /// Opens the table, and creates it if there is none.
-    pub(super) async fn open(lake: Lake, options: ProducerOptions) -> Result<Self, CoreError> {
+    pub(super) async fn open(
+        lake: Lake,
+        options: ProducerOptions,
+        put_times_us: PutTimes,
+    ) -> Result<Self, CoreError> {
         let confirmed_at = BootInstant::now();
         table::prepare(&lake, &options).await?;
 
         let started = Instant::now();
-        let mut table = DeltaTable::new(lake.log().clone());
+        let failed_upload = FailedUpload::default();
+        let log = store::log_store(&lake, failed_upload.clone(), put_times_us);
+        let mut table = DeltaTable::new(log);
         let loaded = table.load().await;
         let writer = loaded.and_then(|()| RecordBatchWriter::for_table(&table));
         let writer = writer
@@ -90,7 +97,8 @@ impl TableWriter {
         Ok(Self {
             epoch: ProducerEpoch::begin(options.producer_id, options.anchor.now_us()),
             cold_open: started.elapsed(),
-            totals: Totals::default(),
+            appended: Appended::default(),
+            upkeep: Upkeep::new(lake.clone(), options.clone(), version),
             identity: IdentityCheck::new(version, confirmed_at),
             confirmed_at,
             opened_version: version,
@@ -99,6 +107,7 @@ impl TableWriter {
             options,
             table,
             writer,
+            failed_upload,
         })
     }
 
@@ -108,6 +117,9 @@ impl TableWriter {
         let messages = batch.len() as u64;
         let data_bytes = batch.bytes() as u64;
         let flushed = self.flush(batch).await;
+        if let Some(error) = self.failed_upload.take() {
+            return Err(failed_call(&self.lake, "writing", &error));
+        }
         let (mut adds, stamps) =
             flushed.map_err(|error| failed_call(&self.lake, "writing", &error))?;
 
@@ -117,7 +129,7 @@ impl TableWriter {
             let rows = rows_of(add)?;
             let origin = Origin {
                 by: self.epoch,
-                first_seq: self.totals.appended.messages + first_row,
+                first_seq: self.appended.messages + first_row,
                 rows,
             };
             let tags = tags_of_origin(origin).map(|(name, value)| (name.to_owned(), Some(value)));
@@ -130,7 +142,7 @@ impl TableWriter {
         }
 
         self.commit(&adds, (STAMPS, json!(stamps_of_files))).await?;
-        let appended = &mut self.totals.appended;
+        let appended = &mut self.appended;
         appended.messages += messages;
         appended.data_bytes += data_bytes;
         for add in adds {
@@ -144,11 +156,12 @@ impl TableWriter {
     pub(super) async fn end(&mut self) -> Result<(), CoreError> {
         let end = EndOfStream {
             by: self.epoch,
-            count: self.totals.appended.messages,
+            count: self.appended.messages,
             committed_us: None,
             version: 0,
         };
-        self.commit(&[], (END, json!(end))).await
+        self.commit(&[], (END, json!(end))).await?;
+        self.upkeep.finish().await
     }
 
     /// Fails if the table was deleted or replaced during a pause. The library would commit to any
@@ -171,7 +184,7 @@ impl TableWriter {
 
         let rows = batch.len();
         let slice_rows = (rows * SLICE_BYTES / batch.bytes().max(1)).max(1);
-        let first_seq = self.totals.appended.messages;
+        let first_seq = self.appended.messages;
         let schema = self.writer.arrow_schema();
         let records = record_batch(batch, self.epoch.producer, first_seq, schema)?;
         for first in (0..rows).step_by(slice_rows) {
@@ -195,16 +208,15 @@ impl TableWriter {
     async fn commit(&mut self, adds: &[Add], field: InfoField) -> Result<(), CoreError> {
         self.confirm_table().await?;
         let started_us = self.options.anchor.now_us();
-        let properties = self.commit_properties(started_us, field);
-        let version = self.commit_until_won(adds, properties).await?;
+        let id = random::id();
+        let properties = self.commit_properties(id, started_us, field);
+        let version = self.commit_until_won(id, adds, properties).await?;
 
         let previous = self.last_version();
-        self.totals.appended.commits += 1;
-        self.totals.appended.last_version = Some(version);
+        self.appended.commits += 1;
+        self.appended.last_version = Some(version);
         self.has_rivals = version > previous + 1;
-        if self.is_checkpoint_between(previous, version) {
-            self.reload().await?;
-        }
+        self.upkeep.start_if_due(&self.table, version).await?;
         self.confirmed_at = BootInstant::now();
 
         let took_us = Some(self.options.anchor.now_us() - started_us);
@@ -217,48 +229,88 @@ impl TableWriter {
 
     /// The version of this producer's last commit, or else the one at which the table was opened.
     fn last_version(&self) -> u64 {
-        let committed = self.totals.appended.last_version;
+        let committed = self.appended.last_version;
         committed.unwrap_or(self.opened_version)
     }
 
-    fn commit_properties(&self, started_us: i64, field: InfoField) -> CommitProperties {
+    fn commit_properties(&self, id: Uuid, started_us: i64, field: InfoField) -> CommitProperties {
         let fields = [
-            (COMMIT_ID, json!(random::id())),
+            (COMMIT_ID, json!(id)),
             (TABLE_ID, json!(self.lake.table_id())),
             (COMMIT_SENT_US, json!(started_us)),
             field,
         ];
         CommitProperties::default()
             .with_metadata(fields.map(|(name, value)| (name.to_owned(), value)))
-            .with_max_retries(RETRIES)
-            .with_create_checkpoint(self.options.checkpoint_interval > 0)
+            .with_create_checkpoint(false)
     }
 
-    /// Commits, and returns the version. If the library gives up because it keeps losing races, the
-    /// commit is tried again.
+    /// Commits, and returns the version. The commit is tried again if the library gives up because
+    /// it keeps losing races, or if its answer was lost and the log doesn't have it.
     async fn commit_until_won(
         &mut self,
+        id: Uuid,
         adds: &[Add],
         properties: CommitProperties,
     ) -> Result<u64, CoreError> {
         if self.has_rivals {
             self.catch_up().await?;
         }
+        let deadline = Instant::now() + self.lake.store().config().retry_timeout;
+        // The last version that a PUT without an answer may have taken, or may still take.
+        let mut in_doubt = None;
         loop {
-            match self.try_commit(adds, properties.clone()).await {
-                Ok(version) => return Ok(version),
-                Err(error) if has_lost_all_races(&error) => {
-                    self.totals.appended.commit_retries += 1;
-                    self.totals.appended.conflicts += RETRIES as u64 + 1;
-                    self.catch_up().await?;
-                }
-                Err(error) => return Err(self.failure("commit", error).await),
+            // With retries, the library would take a late PUT for a rival's, and commit again.
+            let retries = if in_doubt.is_some() { 0 } else { RETRIES };
+            let properties = properties.clone().with_max_retries(retries);
+            let error = match self.try_commit(adds, properties).await {
+                Ok(committed) => return self.update_snapshot(committed).await,
+                Err(error) => error,
+            };
+            let is_unanswered = is_unanswered(&error);
+            if has_lost_all_races(&error) {
+                self.appended.conflicts += retries as u64 + 1;
+            } else if !is_unanswered {
+                return Err(self.failure("commit", error).await);
             }
+
+            self.catch_up().await?;
+            let latest = self.table.version().unwrap_or(0);
+            if is_unanswered {
+                in_doubt = Some(latest + 1);
+            }
+            if in_doubt.is_some()
+                && let Some(version) = self.find_commit(id, latest).await?
+            {
+                return Ok(version);
+            }
+            if is_unanswered && Instant::now() >= deadline {
+                return Err(self.failure("commit", error).await);
+            }
+            in_doubt.take_if(|version| *version <= latest);
+            self.appended.commit_retries += 1;
         }
     }
 
-    /// Runs one commit of the library, and returns its version.
-    async fn try_commit(&mut self, adds: &[Add], properties: CommitProperties) -> DeltaResult<u64> {
+    /// Looks for the commit `id` among the versions since this producer's last commit.
+    async fn find_commit(&mut self, id: Uuid, latest: u64) -> Result<Option<u64>, CoreError> {
+        let mut entries = Entries::new(&self.lake, self.last_version() + 1..=latest);
+        while let Some(read) = entries.next().await? {
+            if let Some(entry) = read.parse()?
+                && entry.commit_id == Some(id)
+            {
+                return Ok(Some(read.version));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Runs one commit of the library, up to the answer to its PUT.
+    async fn try_commit(
+        &mut self,
+        adds: &[Add],
+        properties: CommitProperties,
+    ) -> DeltaResult<PostCommit> {
         let operation = DeltaOperation::Write {
             mode: SaveMode::Append,
             partition_by: None,
@@ -273,51 +325,32 @@ impl TableWriter {
             )
             .into_prepared_commit_future()
             .await?;
-        let committed = prepared.await?;
-        let version = committed.version;
+        prepared.await
+    }
 
-        // The library now updates its snapshot, and writes a checkpoint if one is due. The messages
-        // are committed even if that fails. The next commit then catches up from the old snapshot.
-        match committed.await {
+    /// Has the library add a commit to its snapshot, and returns the commit's version. The messages
+    /// are committed even if that fails. The next commit then catches up from the old snapshot.
+    async fn update_snapshot(&mut self, committed: PostCommit) -> Result<u64, CoreError> {
+        let version = committed.version;
+        let log = self.table.log_store();
+        let reloading = self.upkeep.take_snapshot(&log, version);
+        let (finalized, reloaded) = join(committed.into_future(), reloading).await;
+        match finalized {
             Ok(finalized) => {
-                self.totals.appended.conflicts += finalized.metrics.num_retries;
-                self.totals.checkpoints += u64::from(finalized.metrics.new_checkpoint_created);
+                self.appended.conflicts += finalized.metrics.num_retries;
                 self.table.state = Some(finalized.snapshot);
             }
             Err(error) => tracing::warn!(
                 "deltalake has committed version {version} of {}, but failed to update its \
-                 snapshot or to write a checkpoint: {}",
+                 snapshot: {}",
                 self.lake.describe(),
                 shortened(&one_line(&error))
             ),
+        }
+        if let Some(snapshot) = reloaded? {
+            self.table.state = Some(snapshot);
         }
         Ok(version)
-    }
-
-    /// Whether a checkpoint was due after the version `previous`, up to `version`. The library
-    /// writes one whenever the number of versions is a multiple of the interval.
-    fn is_checkpoint_between(&self, previous: u64, version: u64) -> bool {
-        let interval = self.options.checkpoint_interval;
-        interval > 0 && (version + 1) / interval > (previous + 1) / interval
-    }
-
-    /// Loads the table anew. The library's snapshot gains an Arrow batch with each commit, and the
-    /// library goes through all of them after every commit. A new snapshot has only a few.
-    async fn reload(&mut self) -> Result<(), CoreError> {
-        let version = self.last_version();
-        match DeltaTableState::try_new(&self.table.log_store(), None).await {
-            Ok(state) => {
-                let id = state.metadata().id();
-                self.lake.found_table(id, Creator::S3mq, version)?;
-                self.table.state = Some(state);
-            }
-            Err(error) => tracing::warn!(
-                "deltalake goes on with its old snapshot of {}, since loading a new one failed: {}",
-                self.lake.describe(),
-                shortened(&one_line(&error))
-            ),
-        }
-        Ok(())
     }
 
     /// Reads the versions that other producers have committed. That is quicker than leaving them to
@@ -353,6 +386,12 @@ fn has_lost_all_races(error: &DeltaTableError) -> bool {
             source: TransactionError::MaxCommitAttempts(_)
         }
     )
+}
+
+/// Whether a commit failed without a definite answer, while the store as a whole was available.
+fn is_unanswered(error: &DeltaTableError) -> bool {
+    let failed = RequestFailed::among_causes(error);
+    failed.is_some_and(|failed| failed.is_retryable && failed.outage.is_none())
 }
 
 /// The number of rows in a file that the library has written.

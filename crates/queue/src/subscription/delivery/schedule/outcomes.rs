@@ -22,17 +22,6 @@ impl DeliverySchedule {
         new
     }
 
-    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not
-    /// acknowledged before.
-    pub(crate) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
-        self.redelivery
-            .remove(messages.slot(), &(0..messages.offsets().end));
-        self.key_order.acknowledged_before(messages.offsets().end);
-        let new = self.slots.ack_cumulative(messages);
-        self.counts.acknowledged += new;
-        new
-    }
-
     /// Schedules messages for redelivery after `delay`, or else after the delay in the options.
     /// Later messages with the same keys wait for them.
     pub(crate) fn fail(

@@ -6,12 +6,12 @@ use object_store::path::Path;
 use serde_json::json;
 
 use super::*;
+use crate::command::{Batch, Notice, PreloadOptions};
 use crate::produce::notice::CheckpointOutcome;
 use crate::produce::options::ProducerOptions;
 use crate::produce::preload::{Writers, preload};
 use crate::produce::producer::Producer;
 use crate::storage::Purpose;
-use crate::{Batch, Notice, PreloadOptions};
 use s3mq_clock::Anchor;
 use s3mq_server::Server;
 

@@ -1,19 +1,14 @@
-//! `Subscription`, its dispatcher, and the functions that administer subscriptions.
+//! Whole deliveries, as the consumer role of a bench receives them.
 
 use std::time::Duration;
 
-use s3mq_queue::{
-    Delivery, Lake, LeaseError, Messages, Position, Queue, QueueError, Start, Subscription,
-    SubscriptionError, SubscriptionMonitor, SubscriptionOptions, SubscriptionType,
-    delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
-};
+use s3mq_queue::command::{Delivery, Messages, OpenSubscription, Start, SubscriptionOptions};
+use s3mq_queue::{Error, ErrorKind, Queue};
 use tokio::time::timeout;
 
-use super::checkpoint;
 use crate::common::TestStore;
 use crate::common::streams::{clean, lake, options, send, send_each};
-use crate::subscription::take_lease_away;
-use crate::support::{in_time, utf8};
+use crate::support::{checkpoint, in_time, utf8};
 
 on_every_store!(
     simulated:
@@ -32,15 +27,13 @@ fn quick() -> SubscriptionOptions {
     }
 }
 
-async fn open(
-    lake: &Lake,
-    options: SubscriptionOptions,
-) -> Result<Subscription, SubscriptionError> {
-    Subscription::open(lake, "billing".parse().unwrap(), options).await
+async fn open(lake: &Queue, options: SubscriptionOptions) -> Result<OpenSubscription, Error> {
+    lake.subscription_with("billing".parse().unwrap(), options)
+        .await
 }
 
 /// Receives at most `max` messages, and passes over the ends of streams.
-async fn next(subscription: &mut Subscription, max: usize) -> Messages {
+async fn next(subscription: &mut OpenSubscription, max: usize) -> Messages {
     loop {
         match in_time(subscription.receive(max)).await.unwrap() {
             Delivery::Messages(messages) => return messages,
@@ -68,15 +61,15 @@ async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
     first.close().await.unwrap();
 
     let mut second = open(&lake, quick()).await.unwrap();
-    let messages = next(&mut second, 100).await;
-    assert_eq!(texts(&messages)[0].as_str(), "0.4");
-    assert_eq!(messages.len(), 6);
-    assert_eq!(messages.redeliveries, 1);
+    let left_over = next(&mut second, 100).await;
+    assert_eq!(texts(&left_over)[0].as_str(), "0.4");
+    assert_eq!(left_over.len(), 6);
+    assert_eq!(left_over.redeliveries, 1);
 
     let messages = next(&mut second, 100).await;
     assert_eq!(texts(&messages)[0].as_str(), "1.0");
     assert_eq!(messages.len(), 10);
-    assert_eq!(second.ack_cumulative(&messages).unwrap(), 16);
+    assert_eq!(second.ack(&left_over) + second.ack(&messages), 16);
     second.close().await.unwrap();
 
     let mut third = open(&lake, quick()).await.unwrap();
@@ -84,7 +77,7 @@ async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
 
     // Another subscription knows nothing of these acknowledgements.
     let other = "audit".parse().unwrap();
-    let mut other = Subscription::open(&lake, other, quick()).await.unwrap();
+    let mut other = lake.subscription_with(other, quick()).await.unwrap();
     assert_eq!(texts(&next(&mut other, 1).await), ["0.0"]);
 }
 
@@ -113,107 +106,6 @@ async fn too_many_gaps_stop_new_messages(store: &TestStore) {
 }
 
 #[s3mq_testkit::test]
-async fn a_subscription_is_counted_moved_and_deleted() {
-    let store = &TestStore::embedded().await;
-    let lake = lake(store, "administered");
-    let name = "billing".parse().unwrap();
-    let missing = subscription_stats(&lake, &name).await;
-    assert!(matches!(missing, Err(SubscriptionError::Missing { .. })));
-
-    send_each(&lake, 3).await;
-    let mut subscription = open(&lake, quick()).await.unwrap();
-    next(&mut subscription, 10).await;
-    let second = next(&mut subscription, 10).await;
-    subscription.ack_cumulative(&second).unwrap();
-    subscription.handle().flush().await.unwrap();
-    let saved = subscription.acknowledged_until().await.unwrap();
-    assert_eq!(saved, subscription.mark_delete_position());
-
-    let mut monitor = SubscriptionMonitor::new(&lake, name.clone());
-    assert_eq!(monitor.stats().await.unwrap().backlog, 10);
-    subscription.close().await.unwrap();
-
-    let start = seek_subscription(&lake, &name, Start::Earliest).await;
-    assert_eq!(start.unwrap(), Position::default());
-    assert_eq!(subscription_stats(&lake, &name).await.unwrap().backlog, 30);
-
-    assert_eq!(
-        list_subscriptions(&lake).await.unwrap(),
-        std::slice::from_ref(&name)
-    );
-    delete_subscription(&lake, &name).await.unwrap();
-    assert_eq!(list_subscriptions(&lake).await.unwrap(), []);
-}
-
-#[s3mq_testkit::test]
-async fn a_dispatcher_delivers_until_the_subscription_is_drained() {
-    let store = &TestStore::embedded().await;
-    let lake = lake(store, "dispatched");
-    send(&lake, 1, 1).await;
-    let shared = SubscriptionOptions {
-        subscription_type: SubscriptionType::Shared,
-        ..quick()
-    };
-
-    let [puts_of_one, ..] = shared.requests_a_second(1);
-    let [puts_of_four, ..] = shared.requests_a_second(4);
-    assert!(puts_of_four > puts_of_one);
-
-    let subscription = open(&lake, shared.clone()).await.unwrap();
-    let (dispatcher, mut receivers) = subscription.dispatch(1, 100);
-    let receiver = &mut receivers[0];
-    assert_eq!(receiver.permits(), 100);
-
-    let Delivery::Messages(messages) = in_time(receiver.receive(10)).await.unwrap() else {
-        panic!("no messages")
-    };
-    let refused = receiver.ack_cumulative(&messages);
-    assert!(matches!(
-        refused,
-        Err(SubscriptionError::NotCumulative { .. })
-    ));
-
-    assert!(!receiver.is_drained().await.unwrap());
-    assert_eq!(receiver.ack(&messages), 10);
-    in_time(async {
-        while !receiver.is_drained().await.unwrap() {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
-
-    assert_eq!(receiver.ended_streams(), 1);
-    dispatcher.end().await.unwrap().finish().await.unwrap();
-    assert_eq!(open(&lake, shared).await.unwrap().ended_streams(), 0);
-}
-
-#[s3mq_testkit::test]
-async fn conflicts_between_consumers_have_their_variants() {
-    let store = &TestStore::embedded().await;
-    let lake = lake(store, "conflicts");
-    send(&lake, 1, 1).await;
-    let mut first = open(&lake, quick()).await.unwrap();
-    let held = open(&lake, quick()).await;
-    assert!(matches!(held, Err(SubscriptionError::Held { .. })));
-
-    let messages = next(&mut first, 5).await;
-    take_lease_away(store, &Queue::of_checked(lake.clone())).await;
-    first.ack(&messages);
-    let superseded = first.flush().await;
-    assert!(matches!(
-        superseded,
-        Err(SubscriptionError::Lease(LeaseError::Superseded { .. }))
-    ));
-
-    let failover = SubscriptionOptions {
-        subscription_type: SubscriptionType::Failover,
-        ..quick()
-    };
-    let refused = open(&lake, failover).await;
-    assert!(matches!(refused, Err(SubscriptionError::OtherType { .. })));
-}
-
-#[s3mq_testkit::test]
 async fn versions_that_are_gone_are_a_delivery_and_are_counted() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "gone");
@@ -234,14 +126,13 @@ async fn versions_that_are_gone_are_a_delivery_and_are_counted() {
     assert_eq!(texts(&next(&mut subscription, 1).await), ["3.0"]);
     assert_eq!(subscription.activity().removed_versions, 2);
 
-    let refused = Subscription::open(&lake, "late".parse().unwrap(), from_version_2).await;
-    assert!(matches!(
-        refused,
-        Err(SubscriptionError::Queue(QueueError::CleanedAway { .. }))
-    ));
+    let refused = lake
+        .subscription_with("late".parse().unwrap(), from_version_2)
+        .await;
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Broken);
 }
 
-/// Only this API shows that no end of a stream comes during the wait either.
+/// No end of a stream comes during the wait either.
 #[s3mq_testkit::test]
 async fn what_is_not_acknowledged_in_time_comes_again() {
     let store = &TestStore::embedded().await;
@@ -266,7 +157,7 @@ async fn what_is_not_acknowledged_in_time_comes_again() {
     assert!(more.is_err(), "{more:?}");
 }
 
-/// Only this API shows that no end of a stream comes during the wait either.
+/// No end of a stream comes during the wait either.
 #[s3mq_testkit::test]
 async fn a_last_attempt_has_nothing_beside_it() {
     let store = &TestStore::embedded().await;
@@ -282,7 +173,8 @@ async fn a_last_attempt_has_nothing_beside_it() {
     let last = next(&mut crashes, 1).await;
     crashes.nack(last);
     assert_eq!(next(&mut crashes, 1).await.redeliveries, 1);
-    crashes.flush().await.unwrap();
+    // The consumer saves its state in this time.
+    tokio::time::sleep(quick().lease / 3).await;
     drop(crashes);
 
     let with_lease = SubscriptionOptions {

@@ -5,10 +5,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use object_store::path::Path;
 use s3mq_clock::boottime_ns;
-use s3mq_queue::{Lease, LeaseError};
+use s3mq_queue::ErrorKind;
+use s3mq_queue::fixtures::take_lease;
 
 use crate::common::objects::put;
 use crate::common::{TestStore, fresh_path};
+use crate::support::assert_error;
 
 on_every_store!(
     simulated:
@@ -32,7 +34,7 @@ fn key() -> Path {
 async fn each_holder_has_a_higher_generation(store: &TestStore) {
     let key = key();
     for generation in 1..=3 {
-        let lease = Lease::acquire(&store.store, key.clone(), "me", LONG)
+        let lease = take_lease(&store.store, key.clone(), "me", LONG)
             .await
             .unwrap();
         assert_eq!(lease.generation(), generation);
@@ -43,18 +45,15 @@ async fn each_holder_has_a_higher_generation(store: &TestStore) {
 
 async fn a_lease_that_is_renewed_is_left_to_its_holder(store: &TestStore) {
     let key = key();
-    let lease = Lease::acquire(&store.store, key.clone(), "the first", LONG)
+    let lease = take_lease(&store.store, key.clone(), "the first", LONG)
         .await
         .unwrap();
-    let refused = Lease::acquire(&store.store, key.clone(), "the second", LONG)
+    let refused = take_lease(&store.store, key.clone(), "the second", LONG)
         .await
         .unwrap_err();
-    assert!(
-        matches!(&refused, LeaseError::Held { holder, .. } if holder == "the first"),
-        "{refused}"
-    );
+    assert_error(&refused, ErrorKind::InUse, "is held by the first");
     lease.release().await;
-    Lease::acquire(&store.store, key, "the second", LONG)
+    take_lease(&store.store, key, "the second", LONG)
         .await
         .unwrap();
 }
@@ -62,13 +61,13 @@ async fn a_lease_that_is_renewed_is_left_to_its_holder(store: &TestStore) {
 async fn a_lease_that_nobody_renews_is_taken_over_when_it_has_ended(store: &TestStore) {
     let key = key();
     drop(
-        Lease::acquire(&store.store, key.clone(), "the first", SHORT)
+        take_lease(&store.store, key.clone(), "the first", SHORT)
             .await
             .unwrap(),
     );
     let began_ns = boottime_ns();
     // The first holder's duration decides when its lease ends.
-    let second = Lease::acquire(&store.store, key, "the second", Duration::from_secs(60))
+    let second = take_lease(&store.store, key, "the second", Duration::from_secs(60))
         .await
         .unwrap();
     assert!(
@@ -80,11 +79,11 @@ async fn a_lease_that_nobody_renews_is_taken_over_when_it_has_ended(store: &Test
 
 async fn of_many_one_gets_it(store: &TestStore) {
     let key = key();
-    let free = Lease::acquire(&store.store, key.clone(), "before", LONG)
+    let free = take_lease(&store.store, key.clone(), "before", LONG)
         .await
         .unwrap();
     free.release().await;
-    let contenders = (0..8).map(|_| Lease::acquire(&store.store, key.clone(), "one of many", LONG));
+    let contenders = (0..8).map(|_| take_lease(&store.store, key.clone(), "one of many", LONG));
     let contended = join_all(contenders).await;
     let held: Vec<_> = contended
         .iter()
@@ -100,13 +99,13 @@ async fn of_many_one_gets_it(store: &TestStore) {
         contended
             .iter()
             .filter_map(|lease| lease.as_ref().err())
-            .all(|error| matches!(error, LeaseError::Held { .. }))
+            .all(|error| error.kind() == ErrorKind::InUse)
     );
 }
 
 async fn whoever_lost_it_is_told(store: &TestStore) {
     let key = key();
-    let lease = Lease::acquire(&store.store, key.clone(), "the first", LONG)
+    let lease = take_lease(&store.store, key.clone(), "the first", LONG)
         .await
         .unwrap();
     let id = uuid::Uuid::new_v4();
@@ -124,10 +123,10 @@ async fn whoever_lost_it_is_told(store: &TestStore) {
 async fn what_is_no_lease_is_left_alone(store: &TestStore) {
     let key = key();
     put(store, &key, "somebody's").await;
-    let refused = Lease::acquire(&store.store, key.clone(), "me", SHORT)
+    let refused = take_lease(&store.store, key.clone(), "me", SHORT)
         .await
         .unwrap_err();
-    assert!(matches!(refused, LeaseError::Foreign(_)), "{refused}");
+    assert_error(&refused, ErrorKind::Other, "s3mq didn't write");
     assert_eq!(store.get(&key).await, "somebody's");
 }
 
@@ -144,9 +143,7 @@ async fn failing_after_one_put(status: u16) -> TestStore {
 async fn a_lease_that_can_not_be_renewed_ends_for_its_holder() {
     let store = failing_after_one_put(503).await;
     let began_ns = boottime_ns();
-    let lease = Lease::acquire(&store.store, key(), "me", SHORT)
-        .await
-        .unwrap();
+    let lease = take_lease(&store.store, key(), "me", SHORT).await.unwrap();
     while lease.is_held() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -162,12 +159,12 @@ async fn a_store_that_refuses_each_condition_is_named() {
     let store = failing_after_one_put(412).await;
     let key = key();
     drop(
-        Lease::acquire(&store.store, key.clone(), "me", SHORT)
+        take_lease(&store.store, key.clone(), "me", SHORT)
             .await
             .unwrap(),
     );
-    let refused = Lease::acquire(&store.store, key, "another", SHORT)
+    let refused = take_lease(&store.store, key, "another", SHORT)
         .await
         .unwrap_err();
-    assert!(matches!(refused, LeaseError::NoConditions(_)), "{refused}");
+    assert_error(&refused, ErrorKind::Other, "If-Match");
 }

@@ -1,0 +1,84 @@
+//! Compares the default's p99 with those of the explicit choices.
+
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use s3mq_testkit::seeds;
+
+use super::{MILLISECOND, Worker, Workload};
+use crate::produce::group_commit::membership::MIN_PATIENCE;
+
+#[test]
+fn the_default_is_soon_as_fast_as_group_commit() {
+    let interval = 100 * MILLISECOND;
+    let workload = Workload::on_s3(vec![Worker::steady(interval, 200); 4]);
+    // Opening a producer takes about five intervals.
+    let start = 15 * interval;
+
+    let by_default = workload.p99_from(start, 1);
+    let turned_on = workload.with_group_commit(true).p99_from(start, 1);
+
+    assert!(by_default <= turned_on.mul_f64(1.25), "{by_default:?}");
+}
+
+/// Draws up to three teams of workers. The workers of a team have the same habits.
+fn draw_workload(seed: u64) -> Workload {
+    let mut random = StdRng::seed_from_u64(seed);
+    let usual_interval = *[100, 250, 1_000].choose(&mut random).unwrap() * MILLISECOND;
+    let duration = 150 * usual_interval;
+    let mut workers = Vec::new();
+    for _ in 0..random.random_range(1..=3) {
+        let mut habits = Worker::steady(usual_interval, 150);
+        if random.random_bool(0.25) {
+            habits.interval = usual_interval.mul_f64(*[0.5, 2.0, 3.0].choose(&mut random).unwrap());
+        }
+        if random.random_bool(0.5) {
+            habits.burst = *[0, 3, 8, 30].choose(&mut random).unwrap() * habits.interval;
+            habits.pause = *[1, 3, 8, 30].choose(&mut random).unwrap() * habits.interval;
+            habits.flushes = random.random_bool(0.25);
+        }
+        let max_skew_ms = *[0, 0, 20, 300, 5_000].choose(&mut random).unwrap();
+        let lifetime = *[duration, duration, duration / 3, duration / 10]
+            .choose(&mut random)
+            .unwrap();
+
+        for _ in 0..random.random_range(1..=4) {
+            // As in a rolling deployment, a successor starts when its predecessor ends.
+            let mut starts_at = Duration::ZERO;
+            let mut runs_for = lifetime.mul_f64(random.random_range(0.5..1.0));
+            while starts_at < duration {
+                workers.push(Worker {
+                    starts_at: starts_at + habits.interval.mul_f64(random.random()),
+                    runs_for: runs_for.min(duration - starts_at),
+                    clock_ahead_ms: random.random_range(-max_skew_ms..=max_skew_ms),
+                    ..habits
+                });
+                starts_at += runs_for;
+                runs_for = lifetime;
+            }
+        }
+    }
+    let model = random.random_bool(0.7).then_some("s3-standard");
+    Workload { model, workers }
+}
+
+#[test]
+#[ignore = "slow"]
+fn seeds_find_no_workload_that_the_default_slows_down() {
+    // A seed takes about ten seconds.
+    for seed in seeds(0..1).take(30) {
+        let workload = draw_workload(seed);
+
+        let by_default = workload.p99_from(Duration::ZERO, 2);
+        let turned_off = workload
+            .with_group_commit(false)
+            .p99_from(Duration::ZERO, 2);
+
+        // Only a wait for its leader shows a producer that their clocks differ.
+        let limit = turned_off.mul_f64(1.1).max(turned_off + MIN_PATIENCE);
+        println!("seed {seed}: {by_default:?} by default, {turned_off:?} without group commit");
+        assert!(by_default <= limit, "seed {seed}: {workload:?}");
+    }
+}
