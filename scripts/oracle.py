@@ -301,6 +301,11 @@ def check_cost(check: Check, run: Run) -> None:
     check.close("cost of requests", cost["requests_usd_per_month"], a_second * month)
     kept = run.run["retention_seconds"] + 86_400 if run.run["retention_seconds"] else month
     gigabytes = run.producer["file_bytes"] / seconds * kept / 2**30
+    if (factor := run.result.get("whole_file_factor", 1)) != 1:
+        # A model of the files scales the bytes to the whole payload file, so they agree only roughly.
+        usd_a_month = factor * gigabytes * prices["storage_gb_month"]
+        check.holds(abs(cost["storage_usd_per_month"] / usd_a_month - 1) < 0.02, "storage is not for the whole payload file")
+        return
     check.close("cost of storage", cost["storage_usd_per_month"], gigabytes * prices["storage_gb_month"])
     if bill := run.result.get("bill"):
         parts, loads = bill["parts"], run.result["loads"]

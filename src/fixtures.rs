@@ -2,20 +2,24 @@
 
 use std::time::Duration;
 
-use crate::analysis::{Answer, Kind, ResultSet, RunContext, RunResult, Sweep};
+use crate::base::measure::{Bounds, CommitHistory, Integrity, Latencies, Percentiles};
+use crate::base::units::Rate;
 use crate::cost::plan::{Plan, RatePlan};
-use crate::measure::{Bounds, CommitHistory, Integrity, Latencies, Percentiles};
-use crate::model::client::Client;
-use crate::model::cost::{Cost, Prices, Usage};
-use crate::model::events::{
+use crate::judge::{Kind, ResultSet, Run, Sweep};
+use crate::report::answer::Answer;
+use crate::results::cost::Cost;
+use crate::results::events::{
     Consumed, ConsumerSummary, PauseSummary, Produced, ProducerEpoch, ProducerSummary, Requests,
 };
-use crate::model::fleet::FleetReport;
-use crate::model::info::RunInfo;
-use crate::model::result::{Outcome, Process, RssGrowth, StepReport, TransportKind, Verdict};
-use crate::model::tests::info_of;
-use crate::model::units::Rate;
-use crate::model::workload::Records;
+use crate::results::fleet::FleetReport;
+use crate::results::old_causes::restore_causes;
+use crate::results::result::{Outcome, Process, RssGrowth, StepReport, Verdict};
+use crate::spec::TransportKind;
+use crate::spec::client::Client;
+use crate::spec::info::RunInfo;
+use crate::spec::prices::Prices;
+use crate::spec::tests::info_of;
+use crate::spec::workload::Records;
 
 impl Default for Integrity<ProducerEpoch> {
     fn default() -> Self {
@@ -43,7 +47,7 @@ pub(crate) fn nothing_measured() -> StepReport {
             harness_bound: false,
             reasons: Vec::new(),
         },
-        cost: Cost::of(&prices, &Usage::of(&producer, &requests), Duration::ZERO),
+        cost: Cost::of(&prices, &producer, &requests, Duration::ZERO),
         bill: None,
         causes: Vec::new(),
         lost_is_incomplete: false,
@@ -59,6 +63,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         latency_shift: None,
         aging: None,
         kafka_batches: None,
+        whole_file_factor: None,
         first_due_us: None,
         unsent: 1,
         timeline_start_us: None,
@@ -172,10 +177,10 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
 
 /// The plan of one rate, within the objective of `info`.
 pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> RatePlan {
-    let objective = RunContext::new(info).objective;
+    let objective = info.goals.conditions();
     let limits: Vec<_> = objective
         .iter()
-        .filter_map(crate::model::assertion::Assertion::latency_limit)
+        .filter_map(crate::spec::assertion::Assertion::latency_limit)
         .collect();
     Plan::new(info, records, &[rate], &limits)
         .unwrap()
@@ -183,20 +188,35 @@ pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> 
         .remove(0)
 }
 
+/// A run with this objective, of messages of 1 KiB that are committed as fast as possible.
+pub(crate) fn info_with_objective(objective: &[&str]) -> RunInfo {
+    let mut info = info_of("--autocommit-duration-ms auto --message-size 1024");
+    info.goals.objective = objective.iter().map(ToString::to_string).collect();
+    info
+}
+
+pub(crate) fn judged(step: &StepReport, objective: &[&str]) -> Run {
+    run_of(step, &info_with_objective(objective))
+}
+
+/// Judges a result, which may have its reasons only in words.
+fn run_of(step: &StepReport, info: &RunInfo) -> Run {
+    let mut step = step.clone();
+    restore_causes(&mut step);
+    Run::just_measured(info, step)
+}
+
 pub(crate) fn sweep_of<'a>(
     name: &str,
     steps: impl IntoIterator<Item = &'a StepReport>,
-    context: &RunContext,
+    info: &RunInfo,
 ) -> Sweep {
-    let rates = steps.into_iter().map(|step| RunResult {
-        info: info_of(""),
-        result: step.clone(),
-        missing: Default::default(),
-        file: Default::default(),
-    });
-    let mut sweep = Sweep::new(rates.collect());
+    let mut runs = Vec::new();
+    for step in steps {
+        runs.push(run_of(step, info));
+    }
+    let mut sweep = Sweep::new(runs);
     sweep.name = name.to_owned();
-    sweep.context = context.clone();
     sweep
 }
 
@@ -220,7 +240,7 @@ pub(crate) fn commit_history(seconds: u64, commit_ms: impl Fn(u64) -> u64) -> Co
     for second in 0..seconds {
         let mut commit_times = Latencies::default();
         commit_times.record(1_000 * commit_ms(second) as i64, 10);
-        history.add_interval(&commit_times);
+        history.add_interval(&commit_times, &Latencies::default());
     }
     history
 }

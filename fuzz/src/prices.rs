@@ -1,6 +1,6 @@
 //! Price files.
 
-use s3mq::report::Prices;
+use s3mq::fuzz::Prices;
 
 use super::is_one_line;
 

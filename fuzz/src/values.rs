@@ -3,8 +3,7 @@
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-use s3mq::measure::Percentiles;
-use s3mq::units::{Rate, Seconds, parse_bytes, parse_ms, parse_seconds_or_none};
+use s3mq::fuzz::{Percentiles, Rate, Seconds, parse_bytes, parse_ms, parse_seconds_or_none};
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Backend, Config, LakePath, Overrides, Prefix};
 

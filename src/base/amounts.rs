@@ -91,3 +91,12 @@ pub(crate) fn latency(seconds: f64) -> String {
         _ => format!("{seconds:.0} s"),
     }
 }
+
+/// Joins phrases as in `a, b and c`.
+pub(crate) fn listed(phrases: &[String]) -> String {
+    match phrases {
+        [] => String::new(),
+        [only] => only.clone(),
+        [others @ .., last] => format!("{} and {last}", others.join(", ")),
+    }
+}

@@ -12,32 +12,6 @@ use serde::{Deserialize, Serialize};
 
 const MICROS: u64 = 1_000_000;
 
-/// A unit that may follow a number.
-struct Unit {
-    /// The unit's spellings, in lower case.
-    names: &'static [&'static str],
-    /// The factor that converts this unit to the default unit. It is 1,024 for KiB, because a size
-    /// without a unit is in bytes.
-    factor: f64,
-}
-
-impl Unit {
-    const fn new(names: &'static [&'static str], factor: f64) -> Self {
-        Self { names, factor }
-    }
-}
-
-const COUNTS: &[Unit] = &[Unit::new(&["k"], 1e3), Unit::new(&["m"], 1e6)];
-const SIZES: &[Unit] = &[
-    Unit::new(&["b", "bytes"], 1.0),
-    Unit::new(&["k", "kb"], 1e3),
-    Unit::new(&["m", "mb"], 1e6),
-    Unit::new(&["g", "gb"], 1e9),
-    Unit::new(&["ki", "kib"], 1024.0),
-    Unit::new(&["mi", "mib"], 1048576.0),
-    Unit::new(&["gi", "gib"], 1073741824.0),
-];
-
 /// The help text that lists the units which an option accepts. `value_name` is the option's
 /// placeholder, such as `SECONDS`.
 pub(crate) fn units_help(value_name: &str) -> Option<&'static str> {
@@ -79,7 +53,7 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Removes the rounding error of a multiplication: 2.01 kB are 2010 bytes.
+/// Removes the rounding error of a multiplication: 2.01k is 2010.
 fn round_to_millionths(value: f64) -> f64 {
     if value.fract() == 0.0 {
         value
@@ -88,24 +62,29 @@ fn round_to_millionths(value: f64) -> f64 {
     }
 }
 
-/// Parses a number with or without a unit, and converts it to the default unit, such as bytes.
-fn parse_quantity(text: &str, units: &[Unit]) -> Option<f64> {
-    if let Some(plain) = parse_number(text) {
-        return Some(plain);
+/// Parses a number of things, such as `20000`, `20k` or `2M`.
+fn parse_quantity(text: &str) -> Option<f64> {
+    let text = text.trim();
+    for (suffixes, factor) in [(['k', 'K'], 1e3), (['m', 'M'], 1e6)] {
+        if let Some(digits) = text.strip_suffix(suffixes) {
+            return Some(round_to_millionths(parse_number(digits)? * factor));
+        }
     }
-    let text = text.trim().to_ascii_lowercase();
-    let digits = text.trim_end_matches(char::is_alphabetic);
-    let unit_name = &text[digits.len()..];
-    let unit = units.iter().find(|unit| unit.names.contains(&unit_name))?;
-    Some(round_to_millionths(parse_number(digits)? * unit.factor))
+    parse_number(text)
 }
 
-/// Parses plain seconds, or terms with descending units: `90m`, `1h30m`.
-fn parse_duration(text: &str) -> Option<f64> {
+/// Parses plain seconds, or numbers with units: `90m`, `1h30m`.
+fn parse_duration(text: &str) -> Result<f64, String> {
     if let Some(seconds) = parse_number(text) {
-        return Some(seconds);
+        return Ok(seconds);
     }
-    duration::parse_seconds(text, parse_number).map(round_to_millionths)
+    match duration::parse(text) {
+        Some(duration) => Ok(round_to_millionths(duration.as_secs_f64())),
+        None => Err(parse_error(
+            text,
+            "a number with the unit ms, s, m, h, d or w, such as 30s",
+        )),
+    }
 }
 
 /// The error for a text that is not `what`.
@@ -168,7 +147,7 @@ pub(crate) fn parse_count(text: &str) -> Option<u64> {
     if let Ok(count) = text.trim().parse() {
         return Some(count);
     }
-    parse_quantity(text, COUNTS).and_then(to_exact_integer)
+    parse_quantity(text).and_then(to_exact_integer)
 }
 
 /// Converts `value` to an integer if it is whole and not negative. Values of 2^53 or more are
@@ -181,11 +160,10 @@ fn to_exact_integer(value: f64) -> Option<u64> {
 /// A size in bytes, such as `300`, `300B` or `1KiB`.
 ///
 /// # Errors
-/// When the text isn't a size, or not a whole number of bytes.
+/// When the text isn't a size.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    parse_quantity(text, SIZES)
-        .and_then(to_exact_integer)
-        .ok_or_else(|| parse_error(text, "a number of bytes, such as 300, 300B or 1KiB"))
+    parse_size::parse_size(text.trim())
+        .map_err(|_| parse_error(text, "a number of bytes, such as 300, 300B or 1KiB"))
 }
 
 /// Milliseconds, such as `100`, `100ms` or `2s`: a whole number from 1 to a day.
@@ -195,15 +173,15 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
 pub fn parse_ms(text: &str) -> Result<u64, String> {
     const DAY_MS: f64 = 86_400_000.0;
     let ms = match parse_number(text) {
-        Some(ms) => Some(ms),
-        None => parse_duration(text).map(|seconds| round_to_millionths(seconds * 1e3)),
+        Some(ms) => ms,
+        None => round_to_millionths(parse_duration(text)? * 1e3),
     };
-    match ms {
-        Some(ms) if (1.0..=DAY_MS).contains(&ms) && ms.fract() == 0.0 => Ok(ms as u64),
-        _ => Err(
+    if !(1.0..=DAY_MS).contains(&ms) || ms.fract() != 0.0 {
+        return Err(
             "must be a whole number of milliseconds from 1 to a day, such as 100 or 2s".to_owned(),
-        ),
+        );
     }
+    Ok(ms as u64)
 }
 
 /// Messages a second: positive, at most [`Rate::MAX`], exact to a millionth. In results it is a
@@ -263,7 +241,7 @@ impl FromStr for Rate {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let quantity = text.trim().strip_suffix("/s").unwrap_or(text);
-        let per_second = parse_quantity(quantity, COUNTS)
+        let per_second = parse_quantity(quantity)
             .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?;
         Self::try_from(per_second)
     }
@@ -314,8 +292,8 @@ pub struct Seconds(f64);
 /// # Errors
 /// When the text isn't such a duration.
 pub fn parse_seconds_or_none(text: &str) -> Result<f64, String> {
-    match parse_duration(text) {
-        Some(seconds) if (0.0..=Seconds::MAX.0).contains(&seconds) => Ok(seconds),
+    match parse_duration(text)? {
+        seconds if (0.0..=Seconds::MAX.0).contains(&seconds) => Ok(seconds),
         _ => Err("must be a number of seconds, 0 or more".to_owned()),
     }
 }
@@ -357,13 +335,7 @@ impl FromStr for Seconds {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match parse_duration(text) {
-            Some(value) => value.try_into(),
-            None => Err(parse_error(
-                text,
-                "a number of seconds, such as 30, 30s or 5m",
-            )),
-        }
+        parse_duration(text)?.try_into()
     }
 }
 
@@ -474,7 +446,7 @@ mod tests {
 
     #[test]
     fn wrong_units_and_values_out_of_range_are_refused() {
-        for text in ["300bit", "B", "1.5", "-1", "nan", "1e99", "1KiBs"] {
+        for text in ["300bit", "B", "-1", "nan", "1e99", "1KiBs"] {
             assert!(parse_bytes(text).is_err(), "{text}");
         }
         for text in ["0", "1.5", "0.5ms", "-1s", "2d", "25h"] {
@@ -496,7 +468,6 @@ mod tests {
         ] {
             assert_eq!(rate(text).per_second(), plain as f64, "{text}");
             assert_eq!(count(1..)(text), Ok(plain), "{text}");
-            assert_eq!(parse_bytes(text), Ok(plain), "{text}");
         }
 
         for text in [
@@ -519,10 +490,10 @@ mod tests {
     }
 
     #[test]
-    fn units_have_any_case_and_durations_several_terms() {
+    fn units_have_several_spellings_and_durations_several_terms() {
         for (text, seconds) in [
             ("1h30m", 5400.0),
-            ("1H 30M", 5400.0),
+            ("1H 30m", 5400.0),
             ("7D", 604800.0),
             ("7 days", 604800.0),
             ("1s500ms", 1.5),
@@ -530,8 +501,12 @@ mod tests {
         ] {
             assert_eq!(text.parse(), Ok(Seconds(seconds)), "{text}");
         }
-        for text in ["1h30", "30m1h", "1h1h", "1h-30m", "1M", "h", "", " "] {
+        for text in ["1h30", "1h-30m", "h", "", " "] {
             assert!(parse_seconds_or_none(text).is_err(), "{text}");
+        }
+        for text in ["5M", "1h30M", "1y"] {
+            let error = parse_seconds_or_none(text).unwrap_err();
+            assert!(error.contains("the unit ms, s, m"), "{error}");
         }
         assert_eq!(
             ["1kb", "1kib", "1Mi", "300b"].map(|text| parse_bytes(text).unwrap()),

@@ -1,4 +1,4 @@
-//! A process that a bench has started with [`Local`](crate::launch::local::Local). It gets its
+//! A process that a bench has started with [`Local`](crate::run::launch::local::Local). It gets its
 //! [`Role`] in an environment variable, and the address of the store on its command line.
 
 use std::ffi::OsString;
@@ -8,12 +8,12 @@ use clap::Parser;
 
 use super::Work;
 use super::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::launch::local::ROLE_VARIABLE;
-use crate::model::client::Client;
-use crate::model::json;
-use crate::model::role::{Kind, Role};
-use crate::roles::process::{Connect, Process, report_failure, until_stopped, usable_anchor};
+use crate::base::exit::{Exit, Failure};
+use crate::base::json;
+use crate::run::launch::local::ROLE_VARIABLE;
+use crate::run::roles::process::{Connect, Process, report_failure, until_stopped};
+use crate::spec::client::Client;
+use crate::spec::role::{Kind, Role};
 use crate::transport::Topic;
 use crate::transport::delta::{Preload, Table, connect_store};
 use crate::transport::kafka::Cluster;
@@ -39,12 +39,14 @@ struct ChildArgs {
 impl BenchChild {
     pub(super) fn run(self) -> Work {
         Box::pin(async move {
-            let mut role: Role = json::parse(self.role_json.as_bytes()).map_err(invalid_role)?;
+            let role: Role = json::parse(self.role_json.as_bytes()).map_err(invalid_role)?;
             let args = ChildArgs::try_parse_from(self.arguments)
                 .map_err(|error| invalid_role(error.kind()))?;
-            role.anchor = usable_anchor(&role.anchor);
+            if !role.anchor.is_of_this_boot() {
+                return Err(invalid_role("its clock was read on another host"));
+            }
 
-            match &role.info.environment.kafka {
+            match role.spec.kafka() {
                 Some(kafka) => {
                     run_on_kafka(&role, &Cluster::for_child(kafka).map_err(report_failure)?).await
                 }
@@ -64,8 +66,8 @@ async fn run_on_kafka(role: &Role, cluster: &Cluster) -> Result<Exit, Failure> {
 }
 
 async fn run_on_table(role: &Role, mut storage: StorageArgs) -> Result<Exit, Failure> {
-    storage.no_hedging = !role.info.requests.hedging;
-    storage.deadlines = role.info.deadlines.requests;
+    storage.no_hedging = !role.spec.hedges();
+    storage.deadlines = role.deadlines;
     let path: LakePath = role.topic.parse().map_err(invalid_role)?;
     let config = storage.resolve_lake(&path)?;
 
@@ -73,7 +75,7 @@ async fn run_on_table(role: &Role, mut storage: StorageArgs) -> Result<Exit, Fai
     let connect = Box::pin(async {
         let store = connect_store(config)
             .await?
-            .with_hedging(role.info.requests.hedging);
+            .with_hedging(role.spec.hedges());
         let table = Table::new(&store, &path, storage.flags())?;
         Ok(table.for_test_messages())
     });
@@ -100,9 +102,9 @@ async fn preload(role: &Role, connect: Connect<'_, Table>) -> Result<Exit, Failu
     let Process { stop, quiet, .. } = Process::in_bench()?;
     let work = async {
         let mut queue = connect.await?.queue;
-        let run = &role.info.settings;
-        if run.client == Client::Deltalake {
-            queue = queue.for_deltalake(run.checkpoint_interval);
+        let spec = &role.spec;
+        if spec.client() == Some(Client::Deltalake) {
+            queue = queue.for_deltalake();
         }
         Preload::new(role).run(queue, stop.clone(), quiet).await
     };

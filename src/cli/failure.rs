@@ -1,8 +1,8 @@
 //! Why a command failed, and its exit code.
 
-use crate::bench::BenchError;
-use crate::exit::Exit;
-pub use crate::exit::Failure;
+use crate::base::exit::Exit;
+pub use crate::base::exit::Failure;
+use crate::run::bench::BenchError;
 use s3mq_server::ServerError;
 
 impl From<ServerError> for Failure {
@@ -16,6 +16,7 @@ impl From<BenchError> for Failure {
         let exit = match error {
             BenchError::Failed(failure) => return failure,
             _ if error.is_interruption() => Exit::Interrupted,
+            BenchError::AfterLoss { .. } => Exit::Failed,
             _ if error.loss().is_some() => Exit::Lossy,
             _ => Exit::Failed,
         };

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use super::failure::Failure;
-use crate::input;
+use crate::base::input;
 
 /// Plain descriptions that replace the names of Rust types in serde's error messages.
 const TYPES_IN_WORDS: [(&str, &str); 10] = [

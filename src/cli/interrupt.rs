@@ -3,7 +3,7 @@
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::{Failure, interrupted};
+use crate::base::exit::{Failure, interrupted};
 
 /// Runs `work`, and fails as interrupted if `stop` is cancelled first.
 pub(super) fn unless_interrupted<T, E: Into<Failure>>(

@@ -23,11 +23,10 @@ use std::sync::Once;
 use clap::Parser;
 use futures::future::BoxFuture;
 
-pub use crate::exit::interrupted;
-pub use crate::process::signals;
-pub use crate::terminal::console::print_verbatim as say;
+pub use crate::console::process::signals;
+pub use crate::console::terminal::print_verbatim as say;
 #[cfg(test)]
-pub(crate) use commands::bench::RunFlags;
+pub(crate) use commands::bench::SetupArgs;
 pub use failure::Failure;
 #[doc(hidden)]
 pub use parsing::file_marks::corrected_variables;
@@ -36,11 +35,11 @@ use self::bench_child::BenchChild;
 use self::commands::Command;
 use self::parsing::given_options::GivenOptions;
 use self::parsing::{definition, file_marks, help, parse_command, secrets};
-use crate::exit::Exit;
-use crate::launch::local::ROLE_VARIABLE;
-use crate::process::first_process;
-use crate::system::machine::reuse_memory;
-use crate::terminal::console;
+use crate::base::exit::Exit;
+use crate::base::system::machine::reuse_memory;
+use crate::console::process::first_process;
+use crate::console::terminal;
+use crate::run::launch::local::ROLE_VARIABLE;
 
 /// s3mq's version and the commit it was built from. A build that isn't fully optimized says so, and
 /// a debug build names no commit.
@@ -155,14 +154,14 @@ fn run_as_pid_one() -> ExitCode {
 /// could not be written. A command that already failed keeps its own, more informative message.
 fn exit_code(mut outcome: Result<Exit, Failure>) -> u8 {
     if outcome == Ok(Exit::Ok)
-        && let Err(error) = console::check_stdout()
+        && let Err(error) = terminal::check_stdout()
     {
         outcome = Err(Failure::runtime(error.to_string()));
     }
     match outcome {
         Ok(exit) => exit.code(),
         Err(failure) => {
-            console::eprint_error(&secrets::redact_message(&failure.message));
+            terminal::eprint_error(&secrets::redact_message(&failure.message));
             failure.exit.code()
         }
     }
@@ -214,9 +213,9 @@ fn start_logging() {
     let filter = log_filter::from_environment();
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .fmt_fields(console::EscapedFields)
-        .with_writer(|| console::WrappedStderr)
-        .with_ansi(console::has_colours(&std::io::stderr()))
+        .fmt_fields(terminal::EscapedFields)
+        .with_writer(|| terminal::WrappedStderr)
+        .with_ansi(terminal::has_colours(&std::io::stderr()))
         .with_target(false)
         // If standard error can't be written, the subscriber would report that on standard error,
         // and panic.

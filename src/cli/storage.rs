@@ -11,10 +11,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::failure::Failure;
 use super::given_file::{self, cannot_use};
-use crate::messages::run_with_grace;
-use crate::model::config::{DeadlineArgs, value_name};
-use crate::terminal::advice::quoted;
-use crate::terminal::console::eprint_warning;
+use crate::console::advice::quoted;
+use crate::console::terminal::eprint_warning;
+use crate::spec::options::{DeadlineArgs, value_name};
+use crate::tools::run_with_grace;
 use crate::transport::delta::{connect_offering_creation, connect_store};
 use s3mq_queue::command::{SharedPreflight, check_before_cleanup, check_store, ensure_bucket};
 use s3mq_queue::storage::{

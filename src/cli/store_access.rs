@@ -2,8 +2,8 @@
 
 use tokio_util::sync::CancellationToken;
 
-use crate::model::hosts::StoreAccess;
-use crate::model::store::{BucketType, StoreTraits};
+use crate::results::hosts::StoreAccess;
+use crate::spec::store::{BucketType, StoreTraits};
 use crate::transport::delta::floor;
 use s3mq_queue::storage::{self, Prefix, Store, UploadSettings};
 

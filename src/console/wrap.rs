@@ -2,8 +2,9 @@
 
 use std::os::fd::AsFd;
 
-use anstream::adapter::strip_str;
 use terminal_size::{Width, terminal_size_of};
+use textwrap::core::Word;
+use textwrap::{Options, WordSeparator, WordSplitter};
 
 /// The width of the terminal behind `stream` or, if that is unknown, `COLUMNS`. Unlimited if
 /// neither is set.
@@ -21,63 +22,42 @@ pub(crate) fn terminal_width(stream: impl AsFd) -> usize {
 /// Breaks each line of `text` that is wider than `columns`, and indents its continuations. A path
 /// or a `command` stays whole however long it is, so that it can be copied.
 pub(crate) fn wrapped(text: &str, columns: usize) -> String {
-    let lines: Vec<_> = text
-        .split('\n')
-        .flat_map(|line| wrap_line(line, columns))
-        .collect();
-    lines.join("\n")
+    let options = Options::new(columns)
+        .subsequent_indent("  ")
+        .break_words(false)
+        .word_separator(WordSeparator::Custom(unbreakable_pieces))
+        .word_splitter(WordSplitter::NoHyphenation);
+    let lines = text.split('\n').map(|line| textwrap::fill(line, &options));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
-fn wrap_line(text: &str, columns: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for piece in unbreakable_pieces(text) {
-        let Some(line) = lines.last_mut() else {
-            lines.push(piece);
-            continue;
-        };
-        let width_with_piece = visible_width(line) + 1 + visible_width(&piece);
-        if width_with_piece <= columns {
-            line.push(' ');
-            line.push_str(&piece);
-        } else {
-            lines.push(format!("  {}", piece.trim_start()));
-        }
-    }
-    lines
-}
-
-/// The number of characters without the codes of colours, which take no room on a terminal.
-fn visible_width(text: &str) -> usize {
-    strip_str(text).map(|part| part.chars().count()).sum()
-}
-
-/// Splits a line at the spaces where it may be broken.
-fn unbreakable_pieces(line: &str) -> Vec<String> {
+/// Splits a line after the spaces where it may be broken.
+fn unbreakable_pieces(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let mut pieces = Vec::new();
-    let mut piece = String::new();
-    let mut is_in_backticks = false;
-    let mut words = line.split(' ').peekable();
-    while let Some(word) = words.next() {
-        piece.push_str(word);
-        if word.matches('`').count() % 2 == 1 {
-            is_in_backticks = !is_in_backticks;
-        }
-        match words.peek() {
-            Some(next) if is_in_backticks || belong_together(word, next) => piece.push(' '),
-            _ => pieces.push(std::mem::take(&mut piece)),
+    let mut start = 0;
+    for (space, _) in line.match_indices(' ') {
+        let before = &line[start..space];
+        let word = before.rsplit(' ').next().unwrap_or_default();
+        let next = line[space + 1..].split(' ').next().unwrap_or_default();
+        let is_in_backticks = before.matches('`').count() % 2 == 1;
+        if !is_in_backticks && !belong_together(word, next) {
+            pieces.push(Word::from(&line[start..=space]));
+            start = space + 1;
         }
     }
-    pieces
+    pieces.push(Word::from(&line[start..]));
+    Box::new(pieces.into_iter())
 }
 
 /// Whether two words must stay on one line, as in `p99 < 800`, `800 ms` and `--duration 5m`. An
-/// empty word comes from repeated spaces, which stay with the next word.
+/// empty word comes from repeated spaces, which align the words around them.
 fn belong_together(word: &str, next: &str) -> bool {
     let is_relation = |word: &str| word.starts_with(['<', '>', '=']);
     let next_without_punctuation = next.trim_end_matches([',', '.', ':', ';', ')']);
     let is_unit = ["ms", "s", "d", "%"].contains(&next_without_punctuation);
     let is_option_value = word.contains("--") && next.starts_with(|c: char| c.is_ascii_digit());
-    word.is_empty() || is_relation(word) || is_relation(next) || is_unit || is_option_value
+    let is_aligned = word.is_empty() || next.is_empty();
+    is_aligned || is_relation(word) || is_relation(next) || is_unit || is_option_value
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! 3. `bill` turns the traffic into a [`MonthlyCost`], which outputs, gates and rankings all use.
 //! 4. `comparison` prices the same topic on Kafka, and decides which side is cheaper.
 //!
-//! The types that result files store are in `model/cost`. docs/cost.md has the method.
+//! The types that result files store are in `results/cost`. docs/cost.md has the method.
 
 mod bill;
 mod comparison;
@@ -26,9 +26,9 @@ pub(crate) use comparison::batch_sizes::{
 pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
 pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};
 pub(crate) use comparison::{Cheaper, CostComparison, Obstacle};
-pub(crate) use run::{Expense, add_costs, add_unmeasured_costs, expense};
+pub(crate) use run::{Expense, add_costs, add_unmeasured_costs, bill_whole_payload_file, expense};
 pub(crate) use time::retention_in_words;
 pub(crate) use traffic::Traffic;
-pub(crate) use traffic::footprint::{Footprint, Stored};
+pub(crate) use traffic::footprint::Stored;
 pub(crate) use workload::topic::Topic;
 pub(crate) use workload::{Deployment, PriceOrigin};

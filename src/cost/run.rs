@@ -3,10 +3,10 @@
 use super::bill::counted::steady_cost;
 use super::bill::doubt::is_uneven;
 use super::{Deployment, MonthlyCost, Traffic};
-use crate::model::cost::Load;
-use crate::model::cost::bill::{Bill, Loads};
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
+use crate::results::cost::Load;
+use crate::results::cost::bill::{Bill, Loads};
+use crate::results::result::StepReport;
+use crate::spec::info::RunInfo;
 
 /// Fills in the monthly costs of a run that has just ended.
 pub(crate) fn add_costs(
@@ -23,10 +23,27 @@ pub(crate) fn add_costs(
     add_unmeasured_costs(step, info);
 }
 
+/// Bills an older result for its whole payload file, and not only for the records that it has sent.
+/// The file may be gone, so only the sizes of the records are compared.
+pub(crate) fn bill_whole_payload_file(step: &mut StepReport, info: &RunInfo) {
+    let has_file = info.spec.workload.payload_file.is_some() && step.has_store();
+    if !has_file || step.whole_file_factor.is_some() {
+        return;
+    }
+    let deployment = Deployment::new(info);
+    let factor = deployment.topic.size_factor_in(step).recip();
+    // A run that has sent the records evenly keeps its stored bill.
+    if (factor - 1.0).abs() > 0.01 {
+        step.whole_file_factor = Some(factor);
+        step.cost = steady_cost(info, step);
+        step.bill = deployment.measured_bill(step);
+    }
+}
+
 /// Adds what the priced store would charge beyond the measured bill, unless `step` has that.
 pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
     // These additions are calculated from the requests that s3mq's own client would send.
-    if info.settings.client.ages() {
+    if info.spec.ages() {
         return;
     }
 

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use crate::analysis::judge::assessment::reasons;
-use crate::analysis::judge::figure::SENT_NOT_CARRIED;
+use crate::base::amounts::latency;
+use crate::base::measure::{Bounds, Percentiles};
+use crate::base::units::Rate;
 use crate::cost::{LatencyLimit, MonthlyCost};
-use crate::measure::{Bounds, Percentiles};
-use crate::model::amounts::latency;
-use crate::model::assertion::{Assertion, Condition, FigureLimit, Relation};
-use crate::model::figure::{Figure, Unit};
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
+use crate::judge::figure::SENT_NOT_CARRIED;
+use crate::judge::run::Run;
+use crate::results::cause::Cause;
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::assertion::{Assertion, Condition, FigureLimit, Relation};
+use crate::spec::figure::{Figure, Unit};
 
 /// An assertion is about a figure that the bench doesn't measure.
 #[derive(Debug, thiserror::Error)]
@@ -146,7 +147,7 @@ fn why_not_sustained(step: &StepReport) -> Option<String> {
     if step.verdict.outcome == Outcome::Sustained {
         return None;
     }
-    let reason = reasons(step).into_iter().next();
+    let reason = step.causes.first().map(Cause::for_people);
     Some(reason.unwrap_or_else(|| "no reason is known".to_owned()))
 }
 
@@ -430,30 +431,27 @@ pub(crate) fn objective_in_words(objective: &[Assertion]) -> String {
 
 /// Returns a warning if a run isn't sustained, but still passes an objective that checks `achieved`
 /// (the send rate). The warning is worded to follow the run's name.
-pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
-    let limits_achieved = objective
+pub(crate) fn misleading_pass(objective: &[Assertion], run: &Run) -> Option<String> {
+    let checks: Vec<_> = run.assessment.checks_of(objective).collect();
+    let limits_achieved = checks
         .iter()
-        .filter(|assertion| assertion.applies_to(step.rate))
-        .filter_map(Assertion::limit)
+        .filter_map(|check| check.condition.limit())
         .any(|limit| limit.figure == Figure::Achieved);
-    let passes = objective
-        .iter()
-        .all(|assertion| assertion.failure(step).is_none());
-    if !limits_achieved || !passes || step.verdict.outcome == Outcome::Sustained {
+    let fails = checks.iter().any(|check| check.fails());
+    if !limits_achieved || fails || run.outcome() == Outcome::Sustained {
         return None;
     }
     Some(format!(
         "passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
-        step.verdict_in_words()
+        run.verdict_in_words()
     ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::judge::assessment::failed_assertions;
+    use crate::base::measure::Latencies;
     use crate::fixtures::nothing_measured;
-    use crate::measure::Latencies;
 
     fn step(latency_us: i64, count: u64) -> StepReport {
         let mut latencies = Latencies::default();
@@ -468,7 +466,7 @@ mod tests {
 
     #[track_caller]
     fn failures(assertion: &str, step: &StepReport) -> Vec<String> {
-        failed_assertions(&[assertion.parse().unwrap()], std::slice::from_ref(step))
+        crate::fixtures::judged(step, &[assertion]).failures()
     }
 
     #[test]
@@ -518,7 +516,7 @@ mod tests {
 
     #[test]
     fn a_limit_within_the_clock_uncertainty_is_undecided() {
-        let fleet = crate::model::fleet::FleetReport {
+        let fleet = crate::results::fleet::FleetReport {
             hosts: Vec::new(),
             requests: Default::default(),
             uncertainty_us: 10_000,
@@ -638,13 +636,16 @@ mod tests {
     #[test]
     fn achieved_passes_with_a_warning_where_the_store_fell_behind() {
         let mut step = step(1_000, 5_000);
-        let objective = ["achieved>990".parse().unwrap(), Assertion::SUSTAINED];
+        let warning = |step: &StepReport, objective: &[&str]| {
+            let run = crate::fixtures::judged(step, objective);
+            misleading_pass(&run.objective, &run)
+        };
         step.producer.achieved_rate = Some(1_000.0);
-        assert_eq!(misleading_pass(&objective[..1], &step), None);
+        assert_eq!(warning(&step, &["achieved>990"]), None);
 
         step.verdict.outcome = Outcome::Degrading;
-        let warning = misleading_pass(&objective[..1], &step).unwrap();
+        assert_eq!(warning(&step, &["achieved>990", "sustained"]), None);
+        let warning = warning(&step, &["achieved>990"]).unwrap();
         assert!(warning.contains("counts what was sent"), "{warning}");
-        assert_eq!(misleading_pass(&objective, &step), None);
     }
 }

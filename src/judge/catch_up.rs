@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::result::StepReport;
+use crate::results::result::StepReport;
 
 /// A consumer must spend this long catching up for its throughput to count as its maximum. A
 /// shorter catch-up is slowed by fixed costs: opening the table or topic, ramping up, and waiting

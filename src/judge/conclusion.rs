@@ -5,18 +5,17 @@
 
 use std::path::{Path, PathBuf};
 
+use super::choice::{Choice, are_candidates};
 use super::contest::Contest;
 use super::gates::GateCheck;
 use super::lead::{Lead, Theme};
-use crate::analysis::judge::assessment::{Decision, UndecidedReason};
-use crate::analysis::judge::result_set::Kind;
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::experiment::{
-    Experiment, Finder, LostRun, Unfinished, why_no_results,
-};
-use crate::analysis::results::read_error::ReadError;
-use crate::model::record::BaselineRecord;
-use crate::model::variant::Variant;
+use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::result_set::Kind;
+use crate::judge::sweep::Sweep;
+use crate::results::experiment::{Experiment, Finder, LostRun, Unfinished, why_no_results};
+use crate::results::read_error::ReadError;
+use crate::results::record::BaselineRecord;
+use crate::spec::variant::Variant;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conclusion {
@@ -53,6 +52,8 @@ pub(crate) struct Conclusion {
 
     /// The choices among variants, or among the candidates of a tuning.
     pub(crate) contests: Vec<Contest>,
+    /// The choice among clients and Kafka; `None` unless several of them carry one workload.
+    pub(crate) choice: Option<Choice>,
     /// `None` if there are no figures.
     pub(crate) lead: Option<Lead>,
 }
@@ -106,15 +107,25 @@ impl Conclusion {
         }
 
         conclusion.has_delivered_everything = sweeps.iter().all(Sweep::has_delivered_everything);
-        conclusion.has_objective = sweeps
-            .iter()
-            .any(|sweep| !sweep.context.objective.is_empty());
+        conclusion.has_objective = sweeps.iter().any(|sweep| !sweep.objective().is_empty());
         conclusion.contests = match kind {
             Kind::Variants => Contest::of_variants(sweeps),
             Kind::Tuning => Vec::from_iter(Contest::of_tuning(sweeps)),
             _ => Vec::new(),
         };
         conclusion.lead = Lead::new(kind, sweeps, &conclusion.contests);
+        if let Some(lead) = conclusion.lead
+            && lead.theme == Theme::Usual
+            && matches!(kind, Kind::Variants | Kind::Transports)
+            && are_candidates(sweeps)
+        {
+            let mut choice = Choice::new(sweeps, lead.rate);
+            if conclusion.is_partial() {
+                // A missing run might have won.
+                choice.pick = None;
+            }
+            conclusion.choice = Some(choice);
+        }
         conclusion
     }
 
@@ -199,6 +210,11 @@ impl Conclusion {
             .iter()
             .rev()
             .find_map(|contest| contest.winner)
+    }
+
+    /// The index of the candidate to take.
+    pub(crate) fn pick(&self) -> Option<usize> {
+        Some(self.choice.as_ref()?.pick?.sweep)
     }
 
     /// The worst of all decisions; `None` for a neutral answer, such as a ranking of sweeps.

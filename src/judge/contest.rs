@@ -4,13 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::analysis::judge::assessment::{Decision, UndecidedReason};
-use crate::analysis::judge::sweep::Sweep;
+use crate::base::units::Rate;
 use crate::cost::{Expense, expense};
-use crate::model::assertion::Assertion;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::{Variant, distinct};
+use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::Outcome;
+use crate::spec::assertion::Assertion;
+use crate::spec::variant::{Variant, distinct};
 
 /// How the alternatives did at one rate. A sweep is given by its index among all sweeps.
 #[derive(Clone, Debug)]
@@ -42,38 +43,50 @@ pub(crate) struct Contest {
 struct Entrant<'a> {
     index: usize,
     sweep: &'a Sweep,
-    step: &'a StepReport,
+    run: &'a Run,
+}
+
+/// A key that is lowest for the cheaper of two runs. A client that ages seems cheaper the more it
+/// has slowed. So its runs come last, and are ranked by their commit interval, the longest first.
+#[derive(PartialEq, PartialOrd)]
+struct PriceRank {
+    ages: bool,
+    interval_ms: Reverse<Option<u64>>,
+    expense: Expense,
 }
 
 impl Entrant<'_> {
     fn passes(&self) -> bool {
-        self.sweep.context.assess(self.step).passes()
+        self.run.assessment.passes()
     }
 
     fn decision(&self) -> Decision {
-        self.sweep.context.assess(self.step).decision()
+        self.run.assessment.decision()
     }
 
     fn undecided_reason(&self) -> Option<UndecidedReason> {
-        self.sweep.context.assess(self.step).undecided_reason()
+        self.run.assessment.undecided_reason()
     }
 
-    /// A key that is lowest for the cheaper of two runs. A client that ages seems cheaper the more
-    /// it has slowed, so its runs are ranked by their commit interval, the longest first.
-    fn price_rank(&self) -> (Reverse<Option<u64>>, Expense) {
-        let interval_ms = if self.step.client.ages() {
-            self.sweep.context.interval_ms
+    fn price_rank(&self) -> PriceRank {
+        let ages = self.run.measured.client.ages();
+        let interval_ms = if ages {
+            self.sweep.info().spec.commit_interval().ms()
         } else {
             None
         };
-        (Reverse(interval_ms), expense(self.step))
+        PriceRank {
+            ages,
+            interval_ms: Reverse(interval_ms),
+            expense: expense(&self.run.measured),
+        }
     }
 
     /// Whether the run was interrupted before it had lasted as long as any finished one. A
     /// confirming run that is interrupted later than that says more than the trials do.
     fn is_cut_short(&self, all: &[Self]) -> bool {
-        let own = &self.step.producer;
-        let producers = all.iter().map(|other| &other.step.producer);
+        let own = &self.run.measured.producer;
+        let producers = all.iter().map(|other| &other.run.measured.producer);
         let mut finished = producers.filter(|other| !other.interrupted);
         own.interrupted && finished.all(|other| own.sending_seconds < other.sending_seconds)
     }
@@ -81,9 +94,9 @@ impl Entrant<'_> {
 
 /// Groups the sweeps that are alternatives to each other. Kafka beside a store is left out.
 pub(super) fn by_workload(sweeps: &[Sweep]) -> Vec<Vec<usize>> {
-    let workload = |index: &usize| sweeps[*index].context.variant.workload();
+    let workload = |index: &usize| sweeps[*index].variant.workload();
     let mut gated: Vec<_> = (0..sweeps.len()).collect();
-    gated.retain(|&index| sweeps[index].context.variant.is_gated());
+    gated.retain(|&index| sweeps[index].variant.is_gated());
 
     let mut groups = Vec::new();
     for own in distinct(gated.iter().map(workload)) {
@@ -104,8 +117,8 @@ impl Contest {
         let workloads = by_workload(sweeps);
         let rates: BTreeSet<_> = sweeps
             .iter()
-            .flat_map(Sweep::steps)
-            .map(|step| step.rate)
+            .flat_map(Sweep::runs)
+            .map(|run| run.rate())
             .collect();
 
         let mut contests = Vec::new();
@@ -120,23 +133,23 @@ impl Contest {
     /// The contest among the candidates of a tuning, which all have the same single rate.
     pub(super) fn of_tuning(sweeps: &[Sweep]) -> Option<Self> {
         let all: Vec<_> = (0..sweeps.len()).collect();
-        Self::new(sweeps, &all, sweeps.first()?.first().rate)
+        Self::new(sweeps, &all, sweeps.first()?.first().rate())
     }
 
     /// Returns `None` if no alternative has run this rate.
-    fn new(sweeps: &[Sweep], alternatives: &[usize], rate: Rate) -> Option<Self> {
+    pub(super) fn new(sweeps: &[Sweep], alternatives: &[usize], rate: Rate) -> Option<Self> {
         let mut entrants = Vec::new();
         for &index in alternatives {
             let sweep = &sweeps[index];
-            if let Some(step) = sweep.step(rate) {
-                entrants.push(Entrant { index, sweep, step });
+            if let Some(run) = sweep.run_at(rate) {
+                entrants.push(Entrant { index, sweep, run });
             }
         }
 
-        let context = &entrants.first()?.sweep.context;
+        let first = entrants.first()?.sweep;
         let mut contest = Self {
             rate,
-            workload: context.variant.workload(),
+            workload: first.variant.workload(),
             alternatives: alternatives.len(),
             entrants: entrants.iter().map(|entrant| entrant.index).collect(),
             winner: None,
@@ -144,7 +157,7 @@ impl Contest {
             undecided_rivals: Vec::new(),
             decision: entrants.iter().map(Entrant::decision).max()?,
             undecided_reason: entrants.iter().find_map(Entrant::undecided_reason),
-            counts_for_mark: context.objective.contains(&Assertion::SUSTAINED),
+            counts_for_mark: first.objective().contains(&Assertion::SUSTAINED),
         };
 
         let rank = |entrant: &Entrant| (entrant.is_cut_short(&entrants), entrant.price_rank());
@@ -159,6 +172,15 @@ impl Contest {
         Some(contest)
     }
 
+    /// The winner, or else the entrant that comes closest.
+    pub(super) fn best(&self, sweeps: &[Sweep]) -> usize {
+        let closest = self.entrants.iter().copied().find(|&index| {
+            let run = sweeps[index].run_at(self.rate);
+            run.is_some_and(|run| run.assessment.decision() == self.decision)
+        });
+        self.winner.or(closest).unwrap_or(self.entrants[0])
+    }
+
     /// Records the winner, and the entrants that might win in a longer run.
     fn award(&mut self, winner: &Entrant, entrants: &[Entrant]) {
         self.winner = Some(winner.index);
@@ -167,14 +189,17 @@ impl Contest {
         self.counts_for_mark = true;
 
         for rival in entrants {
-            let commits_less = rival.sweep.context.interval_ms > winner.sweep.context.interval_ms;
-            if commits_less && rival.passes() && !rival.step.has_steady_state() {
+            let commits_less = rival.sweep.info().spec.commit_interval().ms()
+                > winner.sweep.info().spec.commit_interval().ms();
+            let is_same_client = rival.run.measured.client == winner.run.measured.client;
+            let is_rough = !rival.run.measured.has_steady_state();
+            if is_same_client && commits_less && rival.passes() && is_rough {
                 self.rough_rival.get_or_insert(rival.index);
                 self.decision = Decision::Undecided;
                 self.undecided_reason
                     .get_or_insert(UndecidedReason::ShortRun);
             }
-            let is_sustained = rival.step.verdict.outcome == Outcome::Sustained;
+            let is_sustained = rival.run.outcome() == Outcome::Sustained;
             let is_cheaper = rival.price_rank() < winner.price_rank();
             if is_sustained && is_cheaper && rival.decision() == Decision::Undecided {
                 self.undecided_rivals.push(rival.index);

@@ -1,31 +1,40 @@
 //! Applies the model of `cost` to results: the comparison with Kafka, and the changes that would
 //! save money.
 
-use crate::analysis::judge::assessment::Assessment;
-use crate::analysis::judge::context::{KafkaRun, RunContext};
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::settings::is_same_workload;
+use crate::base::units::Rate;
 use crate::cost::{CostComparison, KafkaCost, KafkaSide, PricedTraffic, Saving};
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::TRANSPORT;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::Outcome;
+use crate::results::settings::is_same_workload;
+use crate::spec::variant::TRANSPORT;
 
-/// Gives each sweep on a store the runs of its workload on Kafka.
+/// A run on Kafka, with which the store's run of the same rate is compared.
+#[derive(Clone, Debug)]
+pub(crate) struct KafkaRun {
+    pub(crate) rate: Rate,
+    pub(crate) passes: bool,
+    /// `None` if the run has no cost, such as an estimate for a rate that isn't sustained.
+    pub(crate) side: Option<KafkaSide>,
+}
+
+/// Gives each run on a store the runs of its workload on Kafka.
 pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {
     let (mut stores, mut clusters): (Vec<_>, Vec<_>) = sweeps
         .iter_mut()
-        .partition(|sweep| sweep.first().has_store());
+        .partition(|sweep| sweep.first().measured.has_store());
     for store in &mut stores {
         for kafka in &mut clusters {
             if !carry_the_same_topic(store, kafka) {
                 continue;
             }
-            // Older results record the retention only in the store's sweep.
-            let retention = &mut kafka.context.kafka_side.retention_seconds;
-            *retention = retention.or(store.context.kafka_side.retention_seconds);
-
-            for step in kafka.steps() {
-                store.context.add_kafka_run(step, &kafka.context);
+            for on_kafka in &mut kafka.rates {
+                // Older results record the retention only in the store's sweep.
+                let retention = &mut on_kafka.kafka_side.retention_seconds;
+                *retention = retention.or(store.first().kafka_side.retention_seconds);
+                for on_store in &mut store.rates {
+                    on_store.add_kafka_run(on_kafka);
+                }
             }
         }
     }
@@ -33,25 +42,25 @@ pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {
 
 /// Whether two sweeps have the same workload, and agree in the varied options that both have.
 fn carry_the_same_topic(store: &Sweep, kafka: &Sweep) -> bool {
-    let variant = store.context.variant.without(TRANSPORT);
+    let variant = store.variant.without(TRANSPORT);
     let agree = variant.options.iter().all(|option| {
-        let on_kafka = kafka.context.variant.get(&option.name);
+        let on_kafka = kafka.variant.get(&option.name);
         on_kafka.is_none_or(|other| other == option)
     });
     agree && is_same_workload(store.info(), kafka.info())
 }
 
-impl RunContext {
-    pub(crate) fn add_kafka_run(&mut self, step: &StepReport, kafka: &Self) {
+impl Run {
+    pub(crate) fn add_kafka_run(&mut self, kafka: &Self) {
         let mut side = kafka.kafka_side.clone();
-        side.compare_with(&self.kafka_side, self.commit_interval());
+        side.compare_with(&self.kafka_side, self.info.spec.commit_interval());
 
-        let has_cost = step.verdict.outcome == Outcome::Sustained || side.given_usd.is_some();
+        let has_cost = kafka.outcome() == Outcome::Sustained || side.given_usd.is_some();
         self.kafka_runs.push(KafkaRun {
-            rate: step.rate,
-            passes: kafka.assess(step).passes(),
+            rate: kafka.rate(),
+            passes: kafka.assessment.passes(),
             side: if has_cost {
-                side.as_sent_in(step)
+                side.counted_in(&kafka.measured)
             } else {
                 None
             },
@@ -59,25 +68,25 @@ impl RunContext {
     }
 
     /// What the messages of this run would cost on Kafka; `None` if their size is unknown.
-    pub(crate) fn kafka_cost(&self, step: &StepReport) -> Option<KafkaCost> {
-        let side = self.kafka_side.as_sent_in(step)?;
-        Some(side.cost(self.deployment.billed_rate(step.rate)))
+    pub(crate) fn kafka_cost(&self) -> Option<KafkaCost> {
+        let side = self.kafka_side.counted_in(&self.measured)?;
+        Some(side.cost(self.deployment.billed_rate(self.rate())))
     }
 
     /// The cost of a run on a store beside Kafka's. Returns `None` unless Kafka ran too, or the
     /// options ask about it.
-    pub(crate) fn cost_comparison(&self, step: &StepReport) -> Option<CostComparison> {
-        if !step.has_store() {
+    pub(crate) fn cost_comparison(&self) -> Option<CostComparison> {
+        if !self.measured.has_store() {
             return None;
         }
         let kafka = if !self.kafka_runs.is_empty() {
-            self.best_kafka_run(step.rate)?.clone()
+            self.best_kafka_run(self.rate())?.clone()
         } else if self.kafka_side.is_asked_for() {
-            self.kafka_side.as_sent_in(step)?
+            self.kafka_side.counted_in(&self.measured)?
         } else {
             return None;
         };
-        let store = PricedTraffic::of_run(&self.deployment, step);
+        let store = PricedTraffic::of_run(&self.deployment, &self.measured);
         Some(CostComparison { store, kafka })
     }
 
@@ -96,28 +105,26 @@ impl RunContext {
         sides.min_by(|a, b| usd(a).total_cmp(&usd(b)))
     }
 
-    /// Lists the changes that would lower the step's bill, the largest saving first. The list is
+    /// Lists the changes that would lower the run's bill, the largest saving first. The list is
     /// empty unless the run reached a steady state and meets the objective, apart from cost limits.
-    pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
-        let mut limits = self.objective.clone();
-        limits.retain(|limit| limit.max_usd().is_none());
-        let is_steady = step.verdict.outcome == Outcome::Sustained
-            && step.has_steady_state()
-            && step.fewer_commits.is_none()
-            && !step.client.ages();
-        if step.bill.is_none() || !is_steady || !Assessment::new(&limits, step).passes() {
+    pub(crate) fn savings(&self) -> Vec<Saving> {
+        let is_steady = self.outcome() == Outcome::Sustained
+            && self.measured.has_steady_state()
+            && self.measured.fewer_commits.is_none()
+            && !self.measured.client.ages();
+        if self.measured.bill.is_none() || !is_steady || !self.passes_apart_from_cost {
             return Vec::new();
         }
-        PricedTraffic::of_run(&self.deployment, step).savings(self.spare_seconds(step))
+        PricedTraffic::of_run(&self.deployment, &self.measured).savings(self.spare_seconds())
     }
 
     /// By how many seconds the commit interval can grow within the objective; `None` if nothing
     /// limits the latency. If a limited latency is unknown, the interval may not grow.
-    fn spare_seconds(&self, step: &StepReport) -> Option<f64> {
+    fn spare_seconds(&self) -> Option<f64> {
         let mut spare_seconds = Vec::new();
-        for condition in self.limits(step) {
+        for condition in self.limits() {
             if let Some(limit) = condition.latency_limit() {
-                let latency = condition.highest_seconds(step);
+                let latency = condition.highest_seconds(&self.measured);
                 spare_seconds.push(latency.map_or(0.0, |seconds| limit.spare_seconds(seconds)));
             }
         }

@@ -2,11 +2,12 @@
 
 use std::ops::RangeInclusive;
 
-use crate::analysis::judge::sweep::Sweep;
-use crate::cost::{MonthlyCost, expense};
-use crate::model::figure::Figure;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
+use crate::base::units::Rate;
+use crate::cost::expense;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::figure::Figure;
 
 /// Two single runs count as different if one figure is at least this many times the other.
 const DIFFERENT_RATIO: f64 = 1.1;
@@ -23,13 +24,13 @@ pub(crate) struct Difference<'a> {
 
 impl<'a> Difference<'a> {
     fn new(figure: Figure, lowest: &'a Sweep, highest: &'a Sweep, rate: Rate) -> Option<Self> {
-        let low = lowest.step(rate)?;
-        let high = highest.step(rate)?;
+        let low = lowest.run_at(rate)?;
+        let high = highest.run_at(rate)?;
         Some(Self {
             figure,
             lowest,
             highest,
-            ratio: figure.value(high).ok()? / figure.value(low).ok()?,
+            ratio: figure.value(&high.measured).ok()? / figure.value(&low.measured).ok()?,
             is_clear: is_clearly_below(figure, low, high) == Some(true),
         })
     }
@@ -65,14 +66,16 @@ impl<'a> Difference<'a> {
 
 /// A candidate of a tuning that passes, and is both clearly faster and cheaper than `sweep`.
 pub(crate) fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a Sweep> {
-    let step = sweep.first();
-    if !step.has_steady_state() {
+    let run = sweep.first();
+    if !run.measured.has_steady_state() {
         return None;
     }
     sweeps.iter().find(|other| {
-        let is_faster = Difference::new(Figure::Percentile(99.0), other, sweep, step.rate)
+        let is_faster = Difference::new(Figure::Percentile(99.0), other, sweep, run.rate())
             .is_some_and(|difference| difference.is_beyond_noise());
-        is_faster && other.passes_at(step.rate) && expense(other.first()) < expense(step)
+        is_faster
+            && other.passes_at(run.rate())
+            && expense(&other.first().measured) < expense(&run.measured)
     })
 }
 
@@ -80,9 +83,9 @@ pub(crate) fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) ->
 fn ranked_by<'a>(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Vec<&'a Sweep> {
     let mut values = Vec::new();
     for &sweep in sweeps {
-        if let Some(step) = sweep.step(rate)
-            && step.verdict.outcome == Outcome::Sustained
-            && let Ok(value) = figure.value(step)
+        if let Some(run) = sweep.run_at(rate)
+            && run.outcome() == Outcome::Sustained
+            && let Ok(value) = figure.value(&run.measured)
         {
             values.push((value, sweep));
         }
@@ -93,34 +96,31 @@ fn ranked_by<'a>(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Vec<&'a Sw
 
 /// Only then can a difference be put down to an option.
 fn differ_in_one_option(a: &Sweep, b: &Sweep) -> bool {
-    let options = a.context.variant.options.iter();
-    let own = options.filter(|option| !b.context.variant.options.contains(option));
+    let options = a.variant.options.iter();
+    let own = options.filter(|option| !b.variant.options.contains(option));
     own.count() == 1
 }
 
 /// Returns `None` if the uncertainty of the figure is unknown.
-fn is_clearly_below(figure: Figure, low: &StepReport, high: &StepReport) -> Option<bool> {
+fn is_clearly_below(figure: Figure, low: &Run, high: &Run) -> Option<bool> {
     match figure {
         Figure::Percentile(percentile) => {
-            let low = closed_interval_us(low, percentile)?;
-            let high = closed_interval_us(high, percentile)?;
+            let low = closed_interval_us(&low.measured, percentile)?;
+            let high = closed_interval_us(&high.measured, percentile)?;
             Some(low.end() < high.start())
         }
-        Figure::Cost => Some(
-            MonthlyCost::of_run(low).possible().highest
-                < MonthlyCost::of_run(high).possible().lowest,
-        ),
+        Figure::Cost => Some(low.cost.possible().highest < high.cost.possible().lowest),
         _ => None,
     }
 }
 
 /// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be
 /// chance.
-pub(crate) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
-    let Some(a) = closed_interval_us(a, percentile) else {
+pub(crate) fn intervals_overlap(a: &Run, b: &Run, percentile: f64) -> bool {
+    let Some(a) = closed_interval_us(&a.measured, percentile) else {
         return false;
     };
-    let Some(b) = closed_interval_us(b, percentile) else {
+    let Some(b) = closed_interval_us(&b.measured, percentile) else {
         return false;
     };
     a.start() <= b.end() && b.start() <= a.end()
@@ -147,17 +147,21 @@ fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::with_p99;
+    use crate::fixtures::{judged, with_p99};
 
     #[test]
     fn runs_whose_intervals_overlap_differ_by_noise() {
-        let bounded = with_p99(200, 250, Some(300));
-        let open = with_p99(200, 250, None);
-        let slower = with_p99(290, 330, None);
+        let bounded = judged(&with_p99(200, 250, Some(300)), &[]);
+        let open = judged(&with_p99(200, 250, None), &[]);
+        let slower = judged(&with_p99(290, 330, None), &[]);
 
         assert!(intervals_overlap(&bounded, &slower, 99.0));
         assert!(intervals_overlap(&slower, &bounded, 99.0));
         assert!(intervals_overlap(&open, &slower, 99.0));
-        assert!(!intervals_overlap(&open, &with_p99(320, 330, None), 99.0));
+        assert!(!intervals_overlap(
+            &open,
+            &judged(&with_p99(320, 330, None), &[]),
+            99.0
+        ));
     }
 }

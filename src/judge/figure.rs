@@ -1,9 +1,9 @@
 //! Reads a figure from a run's result, or says why it has no value.
 
+use crate::base::measure::LatencySummary;
 use crate::cost::MonthlyCost;
-use crate::measure::LatencySummary;
-use crate::model::figure::{Figure, Unit};
-use crate::model::result::{Outcome, StepReport};
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::figure::{Figure, Unit};
 
 /// The warning shown when `--assert` or `--fail-on` checks `achieved` (the send rate) on a run that
 /// isn't sustained. Producers can send faster than the store delivers, so the check may mislead.

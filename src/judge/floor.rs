@@ -1,10 +1,11 @@
 //! Calculates the latency floor: the lowest latency that the commit interval and the store's round
 //! trips allow.
 
-use crate::analysis::judge::context::RunContext;
-use crate::measure::Stage;
-use crate::model::client::Client;
-use crate::model::result::StepReport;
+use crate::base::measure::Stage;
+use crate::judge::run::Run;
+use crate::results::result::StepReport;
+use crate::spec::client::Client;
+use crate::spec::workload::Arrival;
 
 /// Messages count as spread over the commit interval only if the mean data file has this many.
 const MIN_MESSAGES_PER_FILE: u64 = 10;
@@ -47,16 +48,21 @@ fn requests_floor_us(step: &StepReport) -> Option<f64> {
     }
 }
 
-impl RunContext {
+impl Run {
     /// The time between two data files of a producer, in seconds: the commit interval, or less if
     /// files were full earlier.
-    pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
-        let producers = step.producers.len() as u64;
+    pub(crate) fn file_interval_seconds(&self) -> f64 {
+        let producers = self.measured.producers.len() as u64;
         // One file is subtracted for each producer, because a producer's first and last file may
         // together cover only one interval.
-        let files = step.producer.files.saturating_sub(producers).max(1);
-        let measured = step.producer.sending_seconds * producers as f64 / files as f64;
-        match self.interval_ms {
+        let files = self
+            .measured
+            .producer
+            .files
+            .saturating_sub(producers)
+            .max(1);
+        let measured = self.measured.producer.sending_seconds * producers as f64 / files as f64;
+        match self.info.spec.commit_interval().ms() {
             Some(interval_ms) => measured.min(interval_ms as f64 / 1e3),
             None => measured,
         }
@@ -65,25 +71,26 @@ impl RunContext {
     /// Estimates the lowest value of a latency percentile that the commit interval and the store's
     /// round trips allow, in seconds. Returns `None` if the round trips weren't measured, or if
     /// messages aren't spread evenly over the interval.
-    pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
-        let requests_seconds = requests_floor_us(step)? / 1e6;
-        if self.interval_ms.is_none() {
+    pub(crate) fn floor_seconds(&self, percentile: f64) -> Option<f64> {
+        let requests_seconds = requests_floor_us(&self.measured)? / 1e6;
+        if self.info.spec.commit_interval().ms().is_none() {
             return Some(requests_seconds);
         }
 
-        let min_messages = MIN_MESSAGES_PER_FILE * step.producer.files;
-        let is_spread = !self.has_bursts && step.producer.committed >= min_messages;
+        let min_messages = MIN_MESSAGES_PER_FILE * self.measured.producer.files;
+        let is_spread = self.info.spec.workload.arrival != Arrival::Burst
+            && self.measured.producer.committed >= min_messages;
         if !is_spread {
             return None;
         }
-        Some(percentile / 100.0 * self.file_interval_seconds(step) + requests_seconds)
+        Some(percentile / 100.0 * self.file_interval_seconds() + requests_seconds)
     }
 
     /// The floor of the mean latency, in microseconds.
-    pub(crate) fn mean_floor_us(&self, step: &StepReport) -> Option<f64> {
-        let interval_us = self.interval_ms.unwrap_or(0) as f64 * 1e3;
-        let wait_us = waiting_us(step, interval_us)?;
-        let requests_us = requests_floor_us(step)?;
+    pub(crate) fn mean_floor_us(&self) -> Option<f64> {
+        let interval_us = self.info.spec.commit_interval().ms().unwrap_or(0) as f64 * 1e3;
+        let wait_us = waiting_us(&self.measured, interval_us)?;
+        let requests_us = requests_floor_us(&self.measured)?;
         Some(wait_us + requests_us)
     }
 }

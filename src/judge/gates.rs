@@ -4,16 +4,16 @@ use super::compare::fail_on_message;
 use super::contest::Contest;
 use super::sweep::Sweep;
 use super::variants::one_sweep_for_each;
-use crate::analysis::judge::assertion::misleading_pass;
-use crate::analysis::judge::assessment::{Check, Decision};
-use crate::analysis::judge::conclusion::Conclusion;
-use crate::analysis::results::experiment::Experiment;
-use crate::exit::{Exit, Failure};
-use crate::model::groups::loss_cause;
-use crate::model::record::{CommandKind, SweepRecord};
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
-use crate::model::variant::{Variant, distinct};
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::Rate;
+use crate::judge::assertion::misleading_pass;
+use crate::judge::assessment::{Check, Decision};
+use crate::judge::conclusion::Conclusion;
+use crate::results::experiment::Experiment;
+use crate::results::groups::loss_cause;
+use crate::results::record::{CommandKind, SweepRecord};
+use crate::results::result::StepReport;
+use crate::spec::variant::{Variant, distinct};
 
 /// A check of one run that the mark depends on.
 #[derive(Clone, Debug)]
@@ -159,9 +159,9 @@ fn decision_on(gated: &[GatedSweep<'_>], variant: &Variant, rate: Rate) -> Optio
     let mut decisions = Vec::new();
     for GatedSweep { planned, sweep } in gated {
         if planned.variant == *variant
-            && let Some(step) = sweep.finished_steps().find(|step| step.rate == rate)
+            && let Some(run) = sweep.finished.iter().find(|run| run.rate() == rate)
         {
-            decisions.push(sweep.context.assess(step).decision());
+            decisions.push(run.assessment.decision());
         }
     }
     decisions.into_iter().min()
@@ -184,7 +184,7 @@ fn finished_contests(gated: &[GatedSweep<'_>]) -> Vec<Contest> {
         if !sweep.finished.is_empty() {
             let mut sweep = sweep.clone();
             sweep.rates = std::mem::take(&mut sweep.finished);
-            sweep.context.variant = planned.variant.clone();
+            sweep.variant = planned.variant.clone();
             sweeps.push(sweep);
         }
     }
@@ -205,34 +205,33 @@ impl Conclusion {
         self.has_failing_rate |= !failed.is_empty();
 
         for GatedSweep { planned, sweep } in &gated {
-            let context = &sweep.context;
             let workload = planned.variant.workload();
-            for step in sweep.finished_steps() {
+            for run in sweep.finished.iter() {
                 let lacks_winner = failed
                     .iter()
-                    .any(|contest| contest.rate == step.rate && contest.workload == workload);
+                    .any(|contest| contest.rate == run.rate() && contest.workload == workload);
                 let required = if lacks_winner {
-                    &context.objective
+                    &run.objective
                 } else {
-                    &context.asserted
+                    &run.asserted
                 };
-                let run = planned.name_of(step.rate) + place;
-                let rate = format!("rate {}", step.rate.grouped());
-                if let Some(warning) = misleading_pass(required, step) {
-                    self.misleading_passes.push(format!("{run} {warning}"));
+                let name = planned.name_of(run.rate()) + place;
+                let rate = format!("rate {}", run.rate().grouped());
+                if let Some(warning) = misleading_pass(required, run) {
+                    self.misleading_passes.push(format!("{name} {warning}"));
                 }
                 // `--slo` is undecided while any alternative is, however clearly the others miss.
                 let is_outdone =
-                    lacks_winner && has_better_alternative(&gated, &planned.variant, step.rate);
-                for check in context.assess(step).checks_of(required) {
+                    lacks_winner && has_better_alternative(&gated, &planned.variant, run.rate());
+                for check in run.assessment.checks_of(required) {
                     let gate = GateCheck {
-                        run: run.clone(),
+                        run: name.clone(),
                         run_in_answer: planned.variant.qualify(&rate) + place,
-                        rate: step.rate,
+                        rate: run.rate(),
                         check: check.clone(),
                     };
                     self.failures.extend(gate.failure());
-                    let counts = !is_outdone || context.asserted.contains(&check.condition);
+                    let counts = !is_outdone || run.asserted.contains(&check.condition);
                     if counts && check.decision != Decision::Met {
                         self.gates.push(gate);
                     }

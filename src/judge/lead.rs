@@ -2,13 +2,13 @@
 
 use super::contest::{Contest, by_workload};
 use super::variants::{badness, keep_worse};
-use crate::analysis::judge::assessment::{Decision, UndecidedReason};
-use crate::analysis::judge::compare::Comparison;
-use crate::analysis::judge::result_set::Kind;
-use crate::analysis::judge::search::Found;
-use crate::analysis::judge::sweep::Sweep;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
+use crate::base::units::Rate;
+use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::compare::Comparison;
+use crate::judge::result_set::Kind;
+use crate::judge::search::Found;
+use crate::judge::sweep::Sweep;
+use crate::results::result::{Outcome, StepReport};
 
 /// The main finding about the runs of a report.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,10 @@ impl Lead {
         };
         Some(usual.unwrap_or_else(|| Self {
             theme: Theme::Ranking,
-            ..Self::about(0, common_rate(sweeps).unwrap_or(first.deciding_step().rate))
+            ..Self::about(
+                0,
+                common_rate(sweeps).unwrap_or(first.deciding_run().rate()),
+            )
         }))
     }
 
@@ -71,8 +74,9 @@ impl Lead {
     }
 
     fn of_loss(sweeps: &[Sweep]) -> Option<Self> {
-        let worst = StepReport::worst_lossy(sweeps.iter().flat_map(Sweep::steps))?;
-        let has_worst = |sweep: &Sweep| sweep.steps().any(|step| std::ptr::eq(step, worst));
+        let runs = sweeps.iter().flat_map(Sweep::runs);
+        let worst = StepReport::worst_lossy(runs.map(|run| &run.measured))?;
+        let has_worst = |sweep: &Sweep| sweep.runs().any(|run| std::ptr::eq(&run.measured, worst));
         Some(Self {
             theme: Theme::Loss,
             decision: Some(Decision::Missed),
@@ -81,12 +85,12 @@ impl Lead {
     }
 
     fn of_sweep(sweep: &Sweep) -> Self {
-        let step = sweep.deciding_step();
+        let run = sweep.deciding_run();
         Self {
-            decision: Some(sweep.decision_up_to(step)),
-            undecided_reason: sweep.undecided_reason_up_to(step.rate),
-            failed_rate: sweep.first_failed().map(|step| step.rate),
-            ..Self::about(0, step.rate)
+            decision: Some(sweep.decision_up_to(run)),
+            undecided_reason: sweep.undecided_reason_up_to(run.rate()),
+            failed_rate: sweep.first_failed().map(|run| run.rate()),
+            ..Self::about(0, run.rate())
         }
     }
 
@@ -94,11 +98,11 @@ impl Lead {
     fn of_capacity(sweep: &Sweep, found: Option<Found>) -> Self {
         // If the confirming run was interrupted, there is no result for the rate that was found.
         if let Some(found) = found
-            && let Some(step) = sweep.step(found.rate)
+            && let Some(run) = sweep.run_at(found.rate)
         {
             return Self {
-                decision: Some(sweep.context.assess(step).decision()),
-                undecided_reason: sweep.context.assess(step).undecided_reason(),
+                decision: Some(run.assessment.decision()),
+                undecided_reason: run.assessment.undecided_reason(),
                 failed_rate: found.missed,
                 ..Self::about(0, found.rate)
             };
@@ -117,10 +121,14 @@ impl Lead {
         }
         let closest = (0..sweeps.len()).min_by_key(|&index| {
             let sweep = &sweeps[index];
-            let step = sweep.first();
-            let is_sustained = step.verdict.outcome == Outcome::Sustained;
-            let decides = sweep.decision_up_to(step) == contest.decision;
-            (!decides, !is_sustained, step.p99_us().unwrap_or(u64::MAX))
+            let run = sweep.first();
+            let is_sustained = run.outcome() == Outcome::Sustained;
+            let decides = sweep.decision_up_to(run) == contest.decision;
+            (
+                !decides,
+                !is_sustained,
+                run.measured.p99_us().unwrap_or(u64::MAX),
+            )
         })?;
         Some(Self {
             decision: Some(contest.decision),
@@ -132,22 +140,12 @@ impl Lead {
 
     /// Every workload needs a winner at every rate. Returns `None` if all sweeps are Kafka's.
     fn of_variants(sweeps: &[Sweep], contests: &[Contest]) -> Option<Self> {
-        // At the same rate, a client that doesn't age is preferred, since its cost can be compared.
         let won = contests.iter().filter(|contest| contest.winner.is_some());
-        let highest_won = won.max_by_key(|contest| {
-            let client = sweeps[contest.entrants[0]].first().client;
-            (contest.rate, !client.ages())
-        });
+        let highest_won = won.max_by_key(|contest| contest.rate);
         let shown = highest_won.or(contests.first())?;
-        let closest = shown.entrants.iter().copied().find(|&index| {
-            let sweep = &sweeps[index];
-            let step = sweep.step(shown.rate);
-            step.is_some_and(|step| sweep.context.assess(step).decision() == shown.decision)
-        });
-        let sweep = shown.winner.or(closest).unwrap_or(shown.entrants[0]);
-        let mut lead = Self::about(sweep, shown.rate);
+        let mut lead = Self::about(shown.best(sweeps), shown.rate);
 
-        if sweeps[lead.sweep].context.objective.is_empty() {
+        if sweeps[lead.sweep].objective().is_empty() {
             let workloads = by_workload(sweeps);
             lead.decision = workloads
                 .iter()
@@ -155,7 +153,7 @@ impl Lead {
                 .min();
             lead.undecided_reason = workloads.iter().flatten().find_map(|&index| {
                 let sweep = &sweeps[index];
-                sweep.undecided_reason_up_to(sweep.deciding_step().rate)
+                sweep.undecided_reason_up_to(sweep.deciding_run().rate())
             });
             return Some(lead);
         }
@@ -173,17 +171,15 @@ impl Lead {
     /// Repeated runs do as well as the worst run of each rate.
     fn of_runs(runs: &[Sweep]) -> Option<Self> {
         let mut worst = runs.first()?.clone();
-        for rate in runs.iter().flat_map(|run| &run.rates) {
+        for rate in runs.iter().flat_map(|sweep| &sweep.rates) {
             keep_worse(&mut worst, rate.clone());
         }
 
         let mut lead = Self::of_sweep(&worst);
         let rate = lead.rate;
-        lead.sweep = (0..runs.len()).rev().max_by_key(|&index| {
-            runs[index]
-                .step(rate)
-                .map(|step| badness(step, &worst.context))
-        })?;
+        lead.sweep = (0..runs.len())
+            .rev()
+            .max_by_key(|&index| runs[index].run_at(rate).map(badness))?;
         // The finding counts the passes at one rate, so only that rate can be its failure.
         lead.failed_rate = (!worst.passes_at(rate)).then_some(rate);
         Some(lead)
@@ -191,7 +187,10 @@ impl Lead {
 
     fn of_comparison(runs: &[Sweep], comparison: &Comparison) -> Option<Self> {
         let rate = comparison.deciding_rate()?;
-        let mut lead = Self::about(runs.iter().rposition(|run| run.step(rate).is_some())?, rate);
+        let mut lead = Self::about(
+            runs.iter().rposition(|run| run.run_at(rate).is_some())?,
+            rate,
+        );
         lead.undecided_reason = comparison.undecided_reason();
         lead.decision = match comparison.is_better() {
             _ if lead.undecided_reason.is_some() => Some(Decision::Undecided),
@@ -213,7 +212,7 @@ impl Lead {
 
 /// Without an objective there is nothing to meet or miss, but a run may still be undecided.
 fn neutral_without_objective(sweep: &Sweep, decision: Decision) -> Option<Decision> {
-    if sweep.context.objective.is_empty() && decision != Decision::Undecided {
+    if sweep.objective().is_empty() && decision != Decision::Undecided {
         return None;
     }
     Some(decision)
@@ -225,7 +224,7 @@ fn sustained_decision(sweeps: &[Sweep], alternatives: &[usize]) -> Decision {
     let mut best = Decision::Missed;
     for &index in alternatives {
         let sweep = &sweeps[index];
-        match sweep.decision_up_to(sweep.deciding_step()) {
+        match sweep.decision_up_to(sweep.deciding_run()) {
             Decision::Undecided => return Decision::Undecided,
             decision => best = best.max(decision),
         }
@@ -237,11 +236,11 @@ fn sustained_decision(sweeps: &[Sweep], alternatives: &[usize]) -> Decision {
 /// takes the highest up to which both pass, or else the lowest. A transport that fails at every
 /// rate doesn't restrict the choice.
 fn rate_of_both(store: &Sweep, kafka: &Sweep) -> Option<Rate> {
-    let mut common: Vec<_> = store.steps().map(|step| step.rate).collect();
-    common.retain(|&rate| kafka.step(rate).is_some());
+    let mut common: Vec<_> = store.runs().map(|run| run.rate()).collect();
+    common.retain(|&rate| kafka.run_at(rate).is_some());
 
     let passed = [store.highest_passed(), kafka.highest_passed()];
-    let Some(limit) = passed.into_iter().flatten().map(|step| step.rate).min() else {
+    let Some(limit) = passed.into_iter().flatten().map(|run| run.rate()).min() else {
         return common.first().copied();
     };
     let highest_passed = common.iter().rfind(|&&rate| rate <= limit);
@@ -251,8 +250,8 @@ fn rate_of_both(store: &Sweep, kafka: &Sweep) -> Option<Rate> {
 /// Chooses among the rates that all sweeps ran: the highest that some sweep passes, or else the
 /// lowest. Returns `None` if the sweeps have no rate in common.
 fn common_rate(sweeps: &[Sweep]) -> Option<Rate> {
-    let mut common: Vec<_> = sweeps.first()?.steps().map(|step| step.rate).collect();
-    common.retain(|&rate| sweeps.iter().all(|sweep| sweep.step(rate).is_some()));
+    let mut common: Vec<_> = sweeps.first()?.runs().map(|run| run.rate()).collect();
+    common.retain(|&rate| sweeps.iter().all(|sweep| sweep.run_at(rate).is_some()));
 
     let highest_passed = common
         .iter()

@@ -5,27 +5,33 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::judge::context::interval_name;
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::scope::Scope;
-use crate::analysis::results::settings::{differing_settings, display_name};
-use crate::model::units::grouped;
+use crate::base::units::grouped;
+use crate::judge::sweep::Sweep;
+use crate::judge::words::interval_name;
+use crate::results::scope::Scope;
+use crate::results::settings::{differing_settings, display_name};
 
 /// The most characters of a name that the answer's table shows in full.
 pub(crate) const MAX_NAME_CHARS: usize = 26;
+
+/// The commit interval, as results name it.
+const INTERVAL: &str = "autocommit_duration_ms";
 
 /// Settings whose defaults follow from the commit interval and the duration.
 const DERIVED_FROM_TIMING: [&str; 2] = ["poll_interval_ms", "warmup_seconds"];
 
 /// Renames the sweeps if their settings tell them apart, or else tell their sets apart.
 pub(crate) fn name_by_settings(sweeps: &mut [Sweep]) {
-    let Some(labels) = labels(sweeps) else {
+    let differences = chosen_differences(sweeps);
+    let is_named_by_interval = differences.first().is_some_and(|name| name == INTERVAL);
+    let Some(labels) = labels(sweeps, &differences) else {
         return;
     };
     let distinct_labels: BTreeSet<_> = labels.iter().collect();
     if distinct_labels.len() == sweeps.len() {
         for (sweep, label) in sweeps.iter_mut().zip(labels) {
             sweep.name = label;
+            sweep.is_named_by_interval = is_named_by_interval;
         }
         return;
     }
@@ -38,6 +44,7 @@ pub(crate) fn name_by_settings(sweeps: &mut [Sweep]) {
     }
     for (sweep, label) in sweeps.iter_mut().zip(labels) {
         sweep.set = label;
+        sweep.is_named_by_interval = is_named_by_interval;
     }
     for runs in sweeps.chunk_by_mut(|a, b| a.set == b.set) {
         for (number, run) in (1..).zip(runs) {
@@ -47,10 +54,10 @@ pub(crate) fn name_by_settings(sweeps: &mut [Sweep]) {
 }
 
 /// Describes how each sweep differs from the others; `None` if no short text can say that.
-fn labels(sweeps: &[Sweep]) -> Option<Vec<String>> {
+fn labels(sweeps: &[Sweep], differences: &BTreeSet<String>) -> Option<Vec<String>> {
     let mut phrases_by_sweep = vec![Vec::new(); sweeps.len()];
-    for setting in chosen_differences(sweeps) {
-        let phrases: Vec<_> = sweeps.iter().map(|sweep| phrase(&setting, sweep)).collect();
+    for setting in differences {
+        let phrases: Vec<_> = sweeps.iter().map(|sweep| phrase(setting, sweep)).collect();
         // Two different stores may both be called MinIO.
         if phrases.iter().all(|phrase| *phrase == phrases[0]) {
             return None;
@@ -74,7 +81,7 @@ fn chosen_differences(sweeps: &[Sweep]) -> BTreeSet<String> {
     let mut names = differing_settings(&settings, Scope::FiguresAndTags);
 
     names.remove("measured_seconds");
-    if names.contains("autocommit_duration_ms") || names.contains("seconds_to_stream") {
+    if names.contains(INTERVAL) || names.contains("seconds_to_stream") {
         names.retain(|name| !DERIVED_FROM_TIMING.contains(&name.as_str()));
     }
     if names.contains("store") {
@@ -108,12 +115,15 @@ fn phrase(setting: &str, sweep: &Sweep) -> Phrase {
             format!("1 {}", setting.trim_end_matches('s'))
         }
         "producers" | "consumers" | "tables" | "keys" => format!("{value} {setting}"),
-        "autocommit_duration_ms" => interval_name(info.settings.commit_interval),
-        "seconds_to_stream" => format!("runs of {} s", info.settings.duration),
-        "message_bytes" => format!("{} bytes", grouped(info.content.message.bytes() as u64)),
+        INTERVAL => interval_name(info.spec.commit_interval()),
+        "seconds_to_stream" => format!("runs of {} s", info.spec.timing.duration),
+        "message_bytes" => format!(
+            "{} bytes",
+            grouped(info.spec.workload.message.bytes() as u64)
+        ),
         "store" => match &info.environment.store_model {
             Some(model) => format!("modelled {}", model.name),
-            None => sweep.context.label(sweep.first()).to_owned(),
+            None => sweep.first().label().to_owned(),
         },
         _ if value == "true" => name,
         _ => format!("{name} {value}"),

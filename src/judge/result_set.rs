@@ -5,21 +5,23 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::analysis::judge::compare::{Comparison, RunSet};
-use crate::analysis::judge::conclusion::Conclusion;
-use crate::analysis::judge::costs::pair_with_kafka;
-use crate::analysis::judge::currency;
-use crate::analysis::judge::naming::name_by_settings;
-use crate::analysis::judge::search::Found;
-use crate::analysis::judge::sweep::{Sweep, span_variants};
-use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each};
-use crate::analysis::results::experiment::{Experiment, Figures, Finder};
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::scope::Scope;
-use crate::analysis::results::settings::{differing_settings, is_same_workload};
-use crate::model::assertion::Assertion;
-use crate::model::record::CommandKind;
-use crate::model::variant::{TRANSPORT, distinct};
+use crate::judge::choice::are_candidates;
+use crate::judge::compare::{Comparison, RunSet};
+use crate::judge::conclusion::Conclusion;
+use crate::judge::costs::pair_with_kafka;
+use crate::judge::currency;
+use crate::judge::naming::name_by_settings;
+use crate::judge::search::Found;
+use crate::judge::sweep::{Sweep, span_variants};
+use crate::judge::variants::{group_by_variant, one_sweep_for_each};
+use crate::results::experiment::{Experiment, Figures, Finder};
+use crate::results::files::ownership::Origin;
+use crate::results::read_error::ReadError;
+use crate::results::record::CommandKind;
+use crate::results::scope::Scope;
+use crate::results::settings::{differing_settings, is_same_workload};
+use crate::spec::assertion::Assertion;
+use crate::spec::variant::{CLIENT, TRANSPORT, distinct};
 
 /// How the sweeps of a result set relate to each other.
 pub(crate) enum Kind {
@@ -71,12 +73,12 @@ impl Kind {
                 return Self::Comparison(comparison);
             }
         }
-        if distinct(sweeps.iter().map(|sweep| &sweep.context.objective)).len() > 1 {
+        if distinct(sweeps.iter().map(|sweep| sweep.objective())).len() > 1 {
             return Self::SideBySide;
         }
 
         let is_one_bench =
-            distinct(sweeps.iter().map(|sweep| sweep.rates[0].invocation_key())).len() == 1;
+            distinct(sweeps.iter().map(|sweep| Origin::of(sweep.info()).key())).len() == 1;
         let is_repeated = set_sizes.len() == 1 && is_set_of_runs(sweeps);
         if span_variants(sweeps.iter().map(Sweep::info)) && (is_one_bench || is_repeated) {
             Self::Variants
@@ -97,7 +99,7 @@ fn are_two_transports(sweeps: &[Sweep]) -> bool {
     let [a, b] = sweeps else {
         return false;
     };
-    a.first().transport != b.first().transport
+    a.first().measured.transport != b.first().measured.transport
         && is_same_workload(&a.rates[0].info, &b.rates[0].info)
 }
 
@@ -110,12 +112,12 @@ fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
 
     let intervals: BTreeSet<_> = sweeps
         .iter()
-        .map(|sweep| sweep.context.commits_name())
+        .map(|sweep| sweep.info().commits_name())
         .collect();
     let rates: BTreeSet<_> = sweeps
         .iter()
-        .flat_map(Sweep::steps)
-        .map(|step| step.rate)
+        .flat_map(Sweep::runs)
+        .map(|run| run.rate())
         .collect();
     rates.len() == 1
         && intervals.len() == sweeps.len()
@@ -136,7 +138,7 @@ fn have_same_settings(sweeps: &[Sweep], scope: Scope) -> bool {
 fn is_set_of_runs(sweeps: &[Sweep]) -> bool {
     let has_variants = span_variants(sweeps.iter().map(Sweep::info));
     let groups: Vec<_> = sweeps
-        .chunk_by(|a, b| !has_variants || a.context.variant == b.context.variant)
+        .chunk_by(|a, b| !has_variants || a.variant == b.variant)
         .collect();
     let are_alike = |runs: &&[Sweep]| have_same_settings(runs, Scope::Figures);
     sweeps.len() > groups.len() && groups.iter().all(are_alike)
@@ -210,10 +212,7 @@ impl ResultSet {
         };
         if matches!(kind, Kind::Variants) {
             sweeps = one_sweep_for_each(sweeps);
-            if sweeps
-                .iter()
-                .all(|sweep| sweep.context.variant.has_only(TRANSPORT))
-            {
+            if sweeps.iter().all(|sweep| sweep.variant.has_only(TRANSPORT)) {
                 kind = Kind::Transports;
             }
         }
@@ -222,9 +221,11 @@ impl ResultSet {
             Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
             Kind::Tuning => {
                 for sweep in &mut sweeps {
-                    sweep.name = sweep.context.commits_name();
+                    sweep.name = sweep.info().commits_name();
+                    sweep.is_named_by_interval = true;
                 }
             }
+            Kind::Variants if are_candidates(&sweeps) => arrange_candidates(&mut sweeps),
             Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
         }
         assign_families(&mut sweeps, &kind);
@@ -234,12 +235,14 @@ impl ResultSet {
     /// Labels and judges the arranged `sweeps`, which come from the experiments of `sets`.
     pub(crate) fn concluded(kind: Kind, mut sweeps: Vec<Sweep>, sets: &[&[Experiment]]) -> Self {
         let is_alone = sweeps.len() == 1;
-        // A bench refuses `--duration auto` if even one of its variants has a client that ages.
-        let has_aging_client = has_aging_client(&sweeps);
+        // A bench refuses `--duration auto` for a client that ages, unless ours runs beside it.
+        let may_run_auto = !has_only_aging_client(&sweeps);
         for sweep in &mut sweeps {
-            sweep.context.may_run_auto &= !has_aging_client;
+            for run in &mut sweep.rates {
+                run.may_run_auto &= may_run_auto;
+            }
             sweep.label = match kind {
-                Kind::Tuning => Some(sweep.context.commits_name()),
+                Kind::Tuning => Some(sweep.info().commits_name()),
                 _ if is_alone => None,
                 Kind::Runs => Some(format!("run {}", sweep.name)),
                 _ => Some(sweep.name.clone()),
@@ -261,13 +264,26 @@ impl ResultSet {
 }
 
 fn has_aging_client(sweeps: &[Sweep]) -> bool {
-    sweeps.iter().any(|sweep| sweep.first().client.ages())
+    sweeps
+        .iter()
+        .any(|sweep| sweep.first().measured.client.ages())
+}
+
+/// Whether a client that ages ran without our own beside it.
+fn has_only_aging_client(sweeps: &[Sweep]) -> bool {
+    let has_ours = sweeps
+        .iter()
+        .any(|sweep| sweep.info().spec.queue().is_some());
+    has_aging_client(sweeps) && !has_ours
 }
 
 fn refuse_cost_of_aging_client(sweeps: &[Sweep]) -> Result<(), ReadError> {
+    if !has_only_aging_client(sweeps) {
+        return Ok(());
+    }
     for sweep in sweeps {
-        let limits_cost = sweep.context.objective.iter().any(Assertion::is_about_cost);
-        if limits_cost && sweep.first().client.ages() {
+        let limits_cost = sweep.objective().iter().any(Assertion::is_about_cost);
+        if limits_cost && sweep.first().measured.client.ages() {
             return Err(ReadError::CostOfAgingClient(sweep.directory.clone()));
         }
     }
@@ -322,13 +338,33 @@ fn arrange_transports(sweeps: &mut [Sweep]) {
     let [store, kafka] = sweeps else {
         return;
     };
-    if kafka.first().has_store() {
+    if kafka.first().measured.has_store() {
         std::mem::swap(store, kafka);
     }
 
     for sweep in [store, kafka] {
-        let subject = sweep.context.subject(sweep.first());
+        let subject = sweep.first().subject();
         sweep.name = subject.trim_start_matches("the ").to_owned();
+        sweep.is_named_by_interval = false;
+    }
+}
+
+/// Names each sweep after its client or Kafka, followed by what else was varied. All of them show
+/// dollars, since the choice among them depends on those.
+fn arrange_candidates(sweeps: &mut [Sweep]) {
+    let has_both_clients = has_aging_client(sweeps) && !has_only_aging_client(sweeps);
+    for sweep in sweeps {
+        let run = sweep.first();
+        let mut name = run.subject().trim_start_matches("the ").to_owned();
+        if has_both_clients && run.measured.has_store() {
+            name = format!("{} on {}", run.measured.client, run.label());
+        }
+        let others = sweep.variant.without(CLIENT).without(TRANSPORT);
+        sweep.name = others.qualify(&name);
+        sweep.is_named_by_interval = false;
+        for run in &mut sweep.rates {
+            run.shows_dollars = true;
+        }
     }
 }
 

@@ -12,11 +12,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::results::attempt::{Attempt, p99_seconds};
-use crate::model::amounts::significant;
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
+use crate::base::amounts::significant;
+use crate::base::units::Rate;
+use crate::judge::run::Run;
+use crate::results::attempt::Attempt;
 
 /// Bisection stops once the lowest failing rate is within this factor of the highest passing rate.
 const PRECISION: f64 = 1.05;
@@ -97,22 +96,18 @@ pub(crate) enum AtLeast {
 }
 
 impl Attempt {
-    pub(crate) fn new(
-        step: &StepReport,
-        seconds: f64,
-        unmet: Option<String>,
-        context: &RunContext,
-    ) -> Self {
-        let is_too_slow = unmet.is_some() && !context.assess(step).is_too_expensive();
+    pub(crate) fn new(run: &Run, seconds: f64) -> Self {
+        let unmet = run.assessment.why_unmet();
+        let is_too_slow = unmet.is_some() && !run.assessment.is_too_expensive();
         Self {
-            held_back: is_too_slow && context.assess(step).is_held_back(),
-            rate: step.rate,
+            held_back: is_too_slow && run.assessment.is_held_back(),
+            rate: run.rate(),
             seconds,
-            verdict: step.verdict.to_string(),
-            p99_seconds: p99_seconds(step),
-            usd_per_month: step.cost.usd_per_month(),
-            unmet: step.stored_failure().or(unmet).unwrap_or_default(),
-            bill_usd_per_month: step.bill.as_ref().map(|bill| bill.usd_per_month),
+            verdict: run.measured.verdict.to_string(),
+            p99_seconds: run.percentile(99.0),
+            usd_per_month: run.measured.cost.usd_per_month(),
+            unmet: run.measured.stored_failure().or(unmet).unwrap_or_default(),
+            bill_usd_per_month: run.measured.bill.as_ref().map(|bill| bill.usd_per_month),
         }
     }
 }
@@ -308,12 +303,13 @@ fn rounded(per_second: f64) -> Option<Rate> {
 
 #[cfg(test)]
 mod tests {
+    use crate::fixtures::judged;
     use rand::rngs::SmallRng;
     use rand::{Rng, SeedableRng};
 
     use super::*;
+    use crate::base::system::machine::MachineLoad;
     use crate::fixtures::with_p99;
-    use crate::system::machine::MachineLoad;
 
     fn rate(per_second: f64) -> Rate {
         per_second.try_into().unwrap()
@@ -502,12 +498,7 @@ mod tests {
             busy_share,
             others_share: 0.0,
         });
-        let context = RunContext {
-            objective: vec!["p99<500ms".parse().unwrap()],
-            ..RunContext::default()
-        };
-        let unmet = context.assess(&step).why_unmet();
-        Attempt::new(&step, seconds, unmet, &context)
+        Attempt::new(&judged(&step, &["p99<500ms"]), seconds)
     }
 
     #[test]

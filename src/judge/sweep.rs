@@ -4,23 +4,26 @@
 
 use std::path::PathBuf;
 
-use crate::analysis::judge::assessment::{Decision, UndecidedReason};
-use crate::analysis::judge::context::{RunContext, interval_name, parse_conditions};
-use crate::analysis::judge::search::{Found, Search};
-use crate::analysis::results::experiment::Experiment;
-use crate::analysis::results::run_result::RunResult;
-use crate::analysis::results::sweep::StoredSweep;
-use crate::model::info::RunInfo;
-use crate::model::record::Record;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::distinct;
+use crate::base::units::Rate;
+use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::run::Run;
+use crate::judge::search::{Found, Search};
+use crate::results::experiment::Experiment;
+use crate::results::record::Record;
+use crate::results::result::Outcome;
+use crate::results::run_result::RunResult;
+use crate::results::sweep::StoredSweep;
+use crate::spec::assertion::Assertion;
+use crate::spec::info::RunInfo;
+use crate::spec::variant::{Variant, distinct};
 
 #[derive(Clone)]
 pub(crate) struct Sweep {
     pub(crate) directory: PathBuf,
     /// The name that distinguishes this sweep from the others.
     pub(crate) name: String,
+    /// Whether the name begins with the commit interval.
+    pub(crate) is_named_by_interval: bool,
     /// What an answer's sentences and rows call this sweep; `None` if it needs no name there.
     pub(crate) label: Option<String>,
     /// The name that repeated runs share: that of the directory that the user gave, or of the
@@ -31,10 +34,10 @@ pub(crate) struct Sweep {
     pub(crate) family: usize,
     /// The results that an answer shows, lowest rate first; never empty. They include the figures
     /// so far of an interrupted run.
-    pub(crate) rates: Vec<RunResult>,
+    pub(crate) rates: Vec<Run>,
     /// The finished runs alone, for gates.
-    pub(crate) finished: Vec<RunResult>,
-    pub(crate) context: RunContext,
+    pub(crate) finished: Vec<Run>,
+    pub(crate) variant: Variant,
     /// What a search for the capacity has found.
     pub(crate) capacity: Option<Found>,
     /// Whether each rate is the worst of several repeated runs.
@@ -54,27 +57,26 @@ impl Sweep {
 
     /// A stored sweep of the command that has this `record`, still without names.
     pub(super) fn of(stored: &StoredSweep, record: &Record) -> Self {
-        let mut sweep = Self::new(stored.rates.clone());
+        let goals = record.goals();
+        let judge = |result: &RunResult| Run::new(result.clone(), &goals);
+        let mut sweep = Self::new(stored.rates.iter().map(judge).collect());
         sweep.directory.clone_from(&stored.directory);
-        sweep.finished.clone_from(&stored.finished);
+        sweep.finished = stored.finished.iter().map(judge).collect();
         sweep.notes.clone_from(&stored.notes);
         sweep.capacity = Search::replay(&stored.attempts);
-        // The record has the objective, since `--resume` may have changed it.
-        sweep.context.objective = parse_conditions(&record.objective);
-        sweep.context.asserted = parse_conditions(&record.asserted);
         sweep
     }
 
     /// A sweep of these finished runs, still without names. There must be at least one.
-    pub(crate) fn new(rates: Vec<RunResult>) -> Self {
-        let highest = &rates[rates.len() - 1];
+    pub(crate) fn new(rates: Vec<Run>) -> Self {
         Self {
             directory: PathBuf::new(),
             name: String::new(),
+            is_named_by_interval: false,
             label: None,
             set: String::new(),
             family: 0,
-            context: RunContext::new(&highest.info),
+            variant: rates[0].info.origin.variant.clone(),
             finished: rates.clone(),
             rates,
             capacity: None,
@@ -95,21 +97,12 @@ impl Sweep {
         }
     }
 
-    pub(crate) fn finished_steps(&self) -> impl Iterator<Item = &StepReport> {
-        self.finished.iter().map(|rate| &rate.result)
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &Run> {
+        self.rates.iter()
     }
 
-    /// Each result with its settings.
-    pub(crate) fn runs(&self) -> impl Iterator<Item = (&StepReport, &RunContext)> {
-        self.steps().map(|step| (step, &self.context))
-    }
-
-    pub(crate) fn steps(&self) -> impl Iterator<Item = &StepReport> {
-        self.rates.iter().map(|rate| &rate.result)
-    }
-
-    pub(crate) fn step(&self, rate: Rate) -> Option<&StepReport> {
-        self.steps().find(|step| step.rate == rate)
+    pub(crate) fn run_at(&self, rate: Rate) -> Option<&Run> {
+        self.runs().find(|run| run.rate() == rate)
     }
 
     /// The settings of the lowest rate.
@@ -117,20 +110,24 @@ impl Sweep {
         &self.rates[0].info
     }
 
+    pub(crate) fn objective(&self) -> &[Assertion] {
+        &self.first().objective
+    }
+
     /// The name that this sweep shares with its repetitions: that of its set, followed by its
     /// variant if the set has several.
     pub(crate) fn series(&self, sweeps: &[Self]) -> String {
         let own_set = sweeps.iter().filter(|sweep| sweep.set == self.set);
         if span_variants(own_set.map(Self::info)) {
-            format!("{}, {}", self.set, self.context.variant_name())
+            format!("{}, {}", self.set, self.info().variant_name())
         } else {
             self.set.clone()
         }
     }
 
     /// The result of the lowest rate.
-    pub(crate) fn first(&self) -> &StepReport {
-        &self.rates[0].result
+    pub(crate) fn first(&self) -> &Run {
+        &self.rates[0]
     }
 
     /// The name of this sweep's run at `rate`, among the runs of all `sweeps`.
@@ -144,8 +141,7 @@ impl Sweep {
 
     /// The name for places where a bare "100 ms" would look like a latency.
     pub(crate) fn full_name(&self) -> String {
-        let interval = interval_name(self.context.commit_interval());
-        if self.name.starts_with(&interval) {
+        if self.is_named_by_interval {
             return format!("commit interval {}", self.name);
         }
         self.name.clone()
@@ -161,40 +157,36 @@ impl Sweep {
     }
 
     pub(crate) fn passes_at(&self, rate: Rate) -> bool {
-        self.step(rate)
-            .is_some_and(|step| self.context.assess(step).passes())
+        self.run_at(rate).is_some_and(|run| run.assessment.passes())
     }
 
     /// Whether the run of this rate meets the given conditions, but isn't sustained.
     pub(crate) fn fails_despite_objective(&self, rate: Rate) -> bool {
-        self.step(rate)
-            .is_some_and(|step| self.context.assess(step).fails_despite_objective())
+        self.run_at(rate)
+            .is_some_and(|run| run.assessment.fails_despite_objective())
     }
 
     /// The highest rate up to which all rates pass. A pass above a failure doesn't count.
-    pub(crate) fn highest_passed(&self) -> Option<&StepReport> {
-        let steps = self.steps();
-        steps
-            .take_while(|step| self.context.assess(step).passes())
-            .last()
+    pub(crate) fn highest_passed(&self) -> Option<&Run> {
+        let runs = self.runs();
+        runs.take_while(|run| run.assessment.passes()).last()
     }
 
     /// The lowest rate that doesn't pass.
-    pub(crate) fn first_failed(&self) -> Option<&StepReport> {
-        self.steps()
-            .find(|step| !self.context.assess(step).passes())
+    pub(crate) fn first_failed(&self) -> Option<&Run> {
+        self.runs().find(|run| !run.assessment.passes())
     }
 
     /// The rate that this sweep's verdict is about.
-    pub(crate) fn deciding_step(&self) -> &StepReport {
+    pub(crate) fn deciding_run(&self) -> &Run {
         self.highest_passed().unwrap_or(self.first())
     }
 
-    /// Whether this sweep meets the objective up to the rate of `step`. That is undecided if any
+    /// Whether this sweep meets the objective up to the rate of `run`. That is undecided if any
     /// lower rate is.
-    pub(crate) fn decision_up_to(&self, step: &StepReport) -> Decision {
-        let decision = self.context.assess(step).decision();
-        if decision == Decision::Met && self.undecided_reason_up_to(step.rate).is_some() {
+    pub(crate) fn decision_up_to(&self, run: &Run) -> Decision {
+        let decision = run.assessment.decision();
+        if decision == Decision::Met && self.undecided_reason_up_to(run.rate()).is_some() {
             return Decision::Undecided;
         }
         decision
@@ -202,9 +194,8 @@ impl Sweep {
 
     /// Why the highest undecided run up to this rate is undecided; `None` if there is no such run.
     pub(crate) fn undecided_reason_up_to(&self, rate: Rate) -> Option<UndecidedReason> {
-        let steps = self.steps().filter(|step| step.rate <= rate);
-        steps
-            .filter_map(|step| self.context.assess(step).undecided_reason())
+        let runs = self.runs().filter(|run| run.rate() <= rate);
+        runs.filter_map(|run| run.assessment.undecided_reason())
             .last()
     }
 
@@ -212,23 +203,22 @@ impl Sweep {
     /// the bill of the highest passing rate, and the bill of the next rate if that rate is too
     /// expensive.
     pub(crate) fn relies_on_a_bill_without_polls(&self) -> bool {
-        let context = &self.context;
-        if let Some(step) = self.highest_passed()
-            && context.deployment.bill_lacks_polls(step)
+        if let Some(run) = self.highest_passed()
+            && run.deployment.bill_lacks_polls(&run.measured)
         {
             return true;
         }
-        self.first_failed().is_some_and(|step| {
-            context.assess(step).is_too_expensive() && context.deployment.bill_lacks_polls(step)
+        self.first_failed().is_some_and(|run| {
+            run.assessment.is_too_expensive() && run.deployment.bill_lacks_polls(&run.measured)
         })
     }
 
     /// Whether every committed message arrived, once and in order.
     pub(crate) fn has_delivered_everything(&self) -> bool {
-        self.steps().all(|step| {
-            let outcome = step.verdict.outcome;
+        self.runs().all(|run| {
+            let outcome = run.outcome();
             let is_intact = matches!(outcome, Outcome::Sustained | Outcome::Degrading);
-            is_intact && !step.consumer.lost_is_incomplete()
+            is_intact && !run.measured.consumer.lost_is_incomplete()
         })
     }
 }

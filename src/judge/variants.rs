@@ -2,15 +2,14 @@
 
 use std::cmp::Reverse;
 
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::run_result::RunResult;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::variant::sort_by_variant;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::Outcome;
+use crate::spec::variant::{COMMIT_INTERVAL, sort_by_variant};
 
 /// Puts the runs of each variant next to each other.
 pub(crate) fn group_by_variant(runs: &mut [Sweep]) {
-    sort_by_variant(runs, |run| &run.context.variant);
+    sort_by_variant(runs, |run| &run.variant);
 }
 
 /// Returns one sweep for each variant, named after that variant. If the bench was repeated, a
@@ -19,9 +18,12 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
     group_by_variant(&mut runs);
     let mut sweeps: Vec<Sweep> = Vec::new();
     for mut run in runs {
-        run.name = run.context.variant_name();
+        run.name = run.info().variant_name();
+        let first_option = run.variant.options.first();
+        run.is_named_by_interval =
+            first_option.is_some_and(|option| option.name == COMMIT_INTERVAL);
         match sweeps.last_mut() {
-            Some(sweep) if sweep.context.variant == run.context.variant => {
+            Some(sweep) if sweep.variant == run.variant => {
                 sweep.has_worst_runs = true;
                 sweep.notes.extend(run.notes);
                 for rate in run.rates {
@@ -35,14 +37,14 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
 }
 
 /// Adds a rate to `sweep`, unless the sweep has a worse run of that rate.
-pub(super) fn keep_worse(sweep: &mut Sweep, rate: RunResult) {
+pub(super) fn keep_worse(sweep: &mut Sweep, rate: Run) {
     let place = sweep
         .rates
-        .binary_search_by_key(&rate.result.rate, |kept| kept.result.rate);
+        .binary_search_by_key(&rate.rate(), |kept| kept.rate());
     match place {
         Ok(index) => {
             let kept = &mut sweep.rates[index];
-            if badness(&rate.result, &sweep.context) > badness(&kept.result, &sweep.context) {
+            if badness(&rate) > badness(kept) {
                 *kept = rate;
             }
         }
@@ -52,17 +54,17 @@ pub(super) fn keep_worse(sweep: &mut Sweep, rate: RunResult) {
 
 /// A key that is higher for the worse of two runs. An interrupted run counts only if it is lossy,
 /// or if no run of its rate was finished.
-pub(super) fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
-    let outcome = step.verdict.outcome;
-    let assessment = context.assess(step);
-    let asserted: Vec<_> = assessment.checks_of(&context.asserted).collect();
+pub(super) fn badness(run: &Run) -> impl Ord + use<> {
+    let outcome = run.outcome();
+    let assessment = &run.assessment;
+    let asserted: Vec<_> = assessment.checks_of(&run.asserted).collect();
     let failed_value = assessment
         .worst_failure()
-        .and_then(|check| check.condition.limited_value(step));
+        .and_then(|check| check.condition.limited_value(&run.measured));
     (
         outcome == Outcome::Lossy,
-        step.is_lossy() && !step.consumer.has_only_duplicates(),
-        !step.producer.interrupted,
+        run.measured.is_lossy() && !run.measured.consumer.has_only_duplicates(),
+        !run.measured.producer.interrupted,
         outcome == Outcome::Collapsed,
         outcome == Outcome::Degrading,
         asserted.iter().any(|check| check.fails()),
@@ -70,25 +72,22 @@ pub(super) fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use
         Reverse(assessment.decision()),
         Reverse(asserted.iter().map(|check| check.decision).min()),
         failed_value.map(|value| (value * 1e6) as u64),
-        step.p99_us(),
+        run.measured.p99_us(),
     )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::with_p99;
+    use crate::fixtures::{judged, with_p99};
 
     #[test]
     fn the_worse_run_is_the_one_that_misses_its_limit_by_more() {
-        let context = RunContext {
-            objective: vec!["max<10ms".parse().unwrap()],
-            ..RunContext::default()
-        };
         let slow = with_p99(290, 300, Some(310));
         let mut stalled = with_p99(90, 100, Some(110));
         stalled.consumer.latency.as_mut().unwrap().max_us = 5_000_000;
 
-        assert!(badness(&stalled, &context) > badness(&slow, &context));
+        let [slow, stalled] = [slow, stalled].map(|step| judged(&step, &["max<10ms"]));
+        assert!(badness(&stalled) > badness(&slow));
     }
 }

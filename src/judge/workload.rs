@@ -1,12 +1,11 @@
 //! The settings that every answer states, because its figures mean nothing without them: the size
 //! of the messages, how long they are batched, and the client.
 
-use crate::analysis::judge::context::interval_name;
-use crate::model::client::Client;
-use crate::model::config::CommitInterval;
-use crate::model::info::RunInfo;
-use crate::model::units::grouped;
-use crate::model::variant::distinct;
+use crate::base::units::grouped;
+use crate::judge::words::interval_name;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
+use crate::spec::variant::distinct;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Workload {
@@ -16,8 +15,9 @@ pub(crate) struct Workload {
     /// The commit interval; `None` for Kafka.
     interval: Option<CommitInterval>,
     has_group_commit: bool,
-    /// `None` for Kafka.
-    client: Option<Client>,
+    /// The client's name, with its version if it is another project's; `None` for Kafka.
+    client: Option<String>,
+    checkpoint_interval: u64,
     /// The `linger.ms` of Kafka's client; `None` for Delta.
     linger_ms: Option<String>,
 }
@@ -26,14 +26,15 @@ impl Workload {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let mut workload = Self {
             bytes: info.mean_message_bytes().round() as u64,
-            is_rows: info.content.rows.is_some(),
-            has_group_commit: info.settings.has_group_commit,
-            client: info.client(),
+            is_rows: info.spec.rows().is_some(),
+            has_group_commit: info.spec.has_group_commit(),
+            client: info.client_with_version(),
+            checkpoint_interval: info.spec.checkpoint_interval(),
             ..Self::default()
         };
-        match &info.environment.kafka {
+        match info.spec.kafka() {
             Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
-            None => workload.interval = Some(info.settings.commit_interval),
+            None => workload.interval = Some(info.spec.commit_interval()),
         }
         workload
     }
@@ -48,7 +49,7 @@ impl Workload {
 
     /// Describes the workloads of the compared runs in one clause, such as
     /// `messages of 100 bytes, commit interval 200 ms, client s3mq`.
-    pub(crate) fn in_words(sides: &[&Self]) -> String {
+    pub(crate) fn in_words(sides: &[Self]) -> String {
         let are_rows = sides.iter().all(|side| side.is_rows);
         let sizes = sides.iter().map(|side| grouped(side.bytes));
         let mut clause = match one_or_two(sizes) {
@@ -62,16 +63,19 @@ impl Workload {
         if let Some(interval) = one_or_two(intervals.map(interval_name)) {
             clause += &format!(", commit interval {interval}");
         }
-        // A bench may turn group commit on by itself, but the libraries don't.
+        // A bench may have turned group commit on by itself.
         let on_stores = sides.iter().filter(|side| side.interval.is_some());
         match distinct(on_stores.map(|side| side.has_group_commit))[..] {
             [true] => clause += ", with group commit",
             [_, _] => clause += ", partly with group commit",
             _ => {}
         }
-        let clients = sides.iter().filter_map(|side| side.client);
-        if let Some(client) = one_or_two(clients.map(|client| client.to_string())) {
+        let clients = sides.iter().filter_map(|side| side.client.clone());
+        if let Some(client) = one_or_two(clients) {
             clause += &format!(", client {client}");
+        }
+        if let Some(intervals) = checkpoint_intervals_of_two_clients(sides) {
+            clause += &format!(", a checkpoint every {intervals} versions");
         }
 
         let lingers = sides.iter().filter_map(|side| side.linger_ms.clone());
@@ -79,6 +83,18 @@ impl Workload {
             clause += &format!(", Kafka's linger {linger_ms} ms");
         }
         clause
+    }
+}
+
+/// The checkpoint intervals of two clients, in the clients' order; `None` unless they differ.
+fn checkpoint_intervals_of_two_clients(sides: &[Workload]) -> Option<String> {
+    let on_stores = sides.iter().filter(|side| side.client.is_some());
+    let pairs = on_stores.map(|side| (&side.client, side.checkpoint_interval));
+    match distinct(pairs)[..] {
+        [(one, first), (other, second)] if one != other && first != second => {
+            Some(format!("{} or {}", grouped(first), grouped(second)))
+        }
+        _ => None,
     }
 }
 
@@ -92,7 +108,7 @@ fn one_or_two(values: impl Iterator<Item = String>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn no_side_is_given_the_settings_of_another() {
@@ -102,13 +118,13 @@ mod tests {
             )))
         });
         assert_eq!(
-            Workload::in_words(&[&a, &a]),
+            Workload::in_words(&[a.clone(), a.clone()]),
             "messages of 777 bytes, commit interval 130 ms, client s3mq"
         );
         assert_eq!(
-            Workload::in_words(&[&a, &b]),
+            Workload::in_words(&[a.clone(), b.clone()]),
             "messages of 777 or 1,000 bytes, commit interval 130 ms or auto, client s3mq"
         );
-        assert!(Workload::in_words(&[&a, &b, &c]).starts_with("messages of several sizes"));
+        assert!(Workload::in_words(&[a, b, c]).starts_with("messages of several sizes"));
     }
 }

@@ -2,8 +2,8 @@
 
 use clap::builder::styling::AnsiColor;
 
-use crate::analysis::Tone;
-use crate::terminal::console::Styled;
+use crate::console::terminal::Styled;
+use crate::report::answer::Tone;
 
 /// Gives a text the colour of its tone. The colours are among the terminal's own, so that they suit
 /// a light and a dark background.

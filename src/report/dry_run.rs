@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use indicatif::HumanDuration;
 
-use super::answer::text_width;
-use super::cost_table::billed_at;
+use super::short_answer::text_width;
 use super::table::{Row, text_table};
+use crate::base::amounts::significant;
+use crate::base::units::{Rate, Seconds, grouped};
+use crate::console::wrap::wrapped;
 use crate::cost::Stored;
 use crate::cost::plan::{Plan, RatePlan, Replay};
-use crate::model::amounts::significant;
-use crate::model::config::MAX_LOCAL_PROCESSES;
-use crate::model::units::{Seconds, grouped};
-use crate::model::variant::COMMIT_INTERVAL;
-use crate::terminal::wrap::wrapped;
+use crate::spec::options::MAX_LOCAL_PROCESSES;
+use crate::spec::variant::COMMIT_INTERVAL;
 
 const MINIMUM_COST: &str =
     "The minimum cost is what the data files and one commit per interval would cost alone.";
@@ -158,16 +157,12 @@ impl DryRun<'_> {
 
 impl Plan {
     fn retention_seconds(&self) -> Option<f64> {
-        self.info.settings.retention.map(Seconds::as_f64)
+        self.info.spec.retention().map(Seconds::as_f64)
     }
 
     /// Whether the bench has too many processes for one host, and no workers.
     fn lacks_workers(&self) -> bool {
-        let fits_one_host = self
-            .info
-            .settings
-            .check_processes(MAX_LOCAL_PROCESSES)
-            .is_ok();
+        let fits_one_host = self.info.spec.check_processes(MAX_LOCAL_PROCESSES).is_ok();
         !fits_one_host && self.info.environment.workers.is_none()
     }
 
@@ -281,5 +276,19 @@ fn range(low: String, separator: &str, high: String) -> String {
         low
     } else {
         format!("{low}{separator}{high}")
+    }
+}
+
+/// A line that says for which rate storage and cost are calculated.
+fn billed_at(average: Option<Rate>) -> String {
+    match average {
+        Some(rate) => format!(
+            "storage and cost assume the average of {} messages/s, or the row's rate if that is \
+             lower",
+            rate.grouped()
+        ),
+        None => "storage and cost assume this rate all month long; if it is your peak, give \
+                 --average-rate"
+            .to_owned(),
     }
 }

@@ -1,51 +1,41 @@
 //! The details of results as text, and the rows that the terminal, Markdown and HTML share.
 
 use super::cells::UNKNOWN;
-use super::cost_table::{cost_table, footprint_table};
+use super::cost_table::cost_table;
 use super::log_age_table::log_age_table;
-use super::process_table::process_table;
-use super::rate_table::{kafka_settings, rate_table};
-use super::runs_table::runs_table;
+use super::sweep_notes::{kafka_settings, sweep_notes};
 use super::table::{Row, table_of_outcomes};
-use crate::analysis::{Comparison, Kind, ResultSet, Sweep, Tone, failed_assertions, interval_name};
-use crate::model::client::Client;
-use crate::model::info::RunInfo;
-use crate::model::record::ComparedFigure;
-use crate::model::result::StepReport;
-use crate::model::variant::{COMMIT_INTERVAL, varied_names};
-use crate::terminal::console::{Styled, wrap_if_terminal};
+use crate::console::terminal::{Styled, wrap_if_terminal};
+use crate::judge::{Comparison, Kind, ResultSet, Run, Sweep, interval_name};
+use crate::report::answer::Tone;
+use crate::results::record::ComparedFigure;
+use crate::results::result::StepReport;
+use crate::spec::info::RunInfo;
+use crate::spec::variant::{COMMIT_INTERVAL, varied_names};
 
 /// All tables and notes of each sweep.
 pub(crate) fn details(results: &ResultSet) -> String {
     let sweeps = &results.sweeps;
-    let runs: Vec<Vec<StepReport>> = sweeps
-        .iter()
-        .map(|sweep| sweep.steps().cloned().collect())
-        .collect();
-
     let mut parts = Vec::new();
-    if matches!(results.kind, Kind::Runs) {
-        parts.push(runs_table(&runs));
-    }
-    for (sweep, steps) in sweeps.iter().zip(&runs) {
-        let tables = render_sweep(&sweep.rates[0].info, steps);
+    for sweep in sweeps {
+        let tables = render_sweep(sweep.info(), &sweep.rates);
         parts.push(sweep.name_of(sweeps, &tables));
-        parts.push(failed_assertions(&sweep.context.objective, steps).join("\n"));
+        let failures: Vec<_> = sweep.runs().flat_map(Run::failures).collect();
+        parts.push(failures.join("\n"));
     }
     paragraphs(&parts)
 }
 
 /// The tables and notes of one sweep.
-pub(crate) fn render_sweep(info: &RunInfo, steps: &[StepReport]) -> String {
-    let mut parts = vec![rate_table(info, steps) + &process_table(&info.settings, steps)];
-    if steps.iter().all(StepReport::has_store) {
+pub(crate) fn render_sweep(info: &RunInfo, runs: &[Run]) -> String {
+    let mut parts = vec![sweep_notes(info, runs)];
+    if runs.iter().all(|run| run.measured.has_store()) {
         parts.extend([
-            log_age_table(info.settings.preload_versions, steps),
-            footprint_table(info, steps),
-            cost_table(info, steps),
+            log_age_table(info.spec.preload_versions(), runs),
+            cost_table(info, runs),
         ]);
     }
-    parts.push(simulation_notes(info, steps).join("\n"));
+    parts.push(simulation_notes(info, runs).join("\n"));
     paragraphs(&parts)
 }
 
@@ -61,15 +51,15 @@ fn paragraphs(parts: &[String]) -> String {
 
 /// Notes that the store is simulated: a line for its latency model and a line for its injected
 /// faults, where these apply.
-fn simulation_notes(info: &RunInfo, steps: &[StepReport]) -> Vec<String> {
+fn simulation_notes(info: &RunInfo, runs: &[Run]) -> Vec<String> {
     let mut notes = info.injected();
     let is_simulated =
         info.environment.store_traits.is_modelled || info.environment.store_traits.has_faults;
     if notes.is_empty() && is_simulated {
         // The bench didn't start this store, so only the `Server` header tells what it simulates.
-        let server = steps
+        let server = runs
             .iter()
-            .find_map(|step| step.producer.store_server.as_ref());
+            .find_map(|run| run.measured.producer.store_server.as_ref());
         if let Some(server) = server {
             notes.push(format!("the store calls itself {server}"));
         }
@@ -202,23 +192,20 @@ pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
 fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
     let info = &sweep.rates[0].info;
     let mut line = format!("{name}: {}", info.environment.store);
-    if let Some(server) = &sweep.first().producer.store_server {
+    if let Some(server) = &sweep.first().measured.producer.store_server {
         line.push_str(&format!(" ({server})"));
     }
     line.push_str(&format!("; {}", describe_workload(info)));
 
-    if let Some(kafka) = &sweep.context.kafka {
+    if let Some(kafka) = sweep.info().spec.kafka() {
         line.push_str(&format!(", {}", kafka_settings(kafka)));
     } else if !matches!(kind, Kind::Tuning) {
-        let interval = interval_name(sweep.context.commit_interval());
+        let interval = interval_name(sweep.info().spec.commit_interval());
         line.push_str(&format!(", commit interval: {interval}"));
     }
 
-    if let Some(client) = info.client() {
+    if let Some(client) = info.client_with_version() {
         line.push_str(&format!(", client: {client}"));
-    }
-    if info.client() == Some(Client::Deltalake) {
-        line.push_str(&format!(" {}", info.origin.deltalake_version));
     }
     let begun = if info.origin.begun.is_empty() {
         UNKNOWN
@@ -231,16 +218,23 @@ fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
 
 /// The size of the messages, and the numbers of producers and consumers.
 fn describe_workload(info: &RunInfo) -> String {
-    let messages = match info.content.rows {
-        Some(_) => format!("rows of {} bytes as JSON", info.content.message.bytes()),
-        None => format!("messages of {} bytes", info.content.message.bytes()),
+    let messages = match info.spec.rows() {
+        Some(_) => format!(
+            "rows of {} bytes as JSON",
+            info.spec.workload.message.bytes()
+        ),
+        None => format!("messages of {} bytes", info.spec.workload.message.bytes()),
     };
-    let run = &info.settings;
+    let spec = &info.spec;
     let mut text = format!(
         "{messages}, producers: {}, consumers: {}",
-        run.producers, run.consumers
+        spec.workload.producers, spec.workload.consumers
     );
-    let subscriptions: Vec<_> = run.subscription.names().map(ToString::to_string).collect();
+    let subscriptions: Vec<_> = spec
+        .subscription_names()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     if subscriptions.len() > 1 {
         text.push_str(&format!(" in each of {}", subscriptions.join(" and ")));
     }

@@ -1,8 +1,8 @@
 //! `{rate}.intervals.csv`: the timeline, with one row for each interval. Percentiles are those of
 //! the interval alone, and empty if nothing was measured.
 
-use crate::analysis::results::timeline::TimelineRow;
-use crate::measure::Percentiles;
+use crate::base::measure::Percentiles;
+use crate::results::timeline::TimelineRow;
 
 /// The bytes of the file, with these percentiles.
 pub(crate) fn intervals_csv(percentiles: &Percentiles, rows: &[TimelineRow]) -> Vec<u8> {
@@ -81,6 +81,7 @@ fn cells(percentiles: &Percentiles, row: &TimelineRow) -> Vec<Cell> {
         Cell::memory("producer_rss_bytes", row.producer_rss_bytes),
         Cell::memory("consumer_rss_bytes", row.consumer_rss_bytes),
         Cell::new("mean_backlog", format!("{:.2}", row.mean_backlog)),
+        Cell::new("overdue", row.overdue),
     ]);
     cells
 }
@@ -97,6 +98,7 @@ mod tests {
             received: 120,
             backlog: 80,
             mean_backlog: 45.5,
+            overdue: 7,
             lag_us: Some(300_000),
             checkpoints: 1,
             producer_rss_bytes: 5_000,
@@ -105,7 +107,7 @@ mod tests {
         let text = String::from_utf8(intervals_csv(&Percentiles::default(), &[row])).unwrap();
         assert_eq!(
             text.lines().nth(1),
-            Some("2.000000,100,120,,,,,,,80,0.300000,,,,1,5000,,45.50")
+            Some("2.000000,100,120,,,,,,,80,0.300000,,,,1,5000,,45.50,7")
         );
     }
 }

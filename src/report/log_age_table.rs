@@ -1,66 +1,56 @@
-//! The printed table of the figures that may grow with a table's log: the times to commit, to
-//! discover a commit and to open the table, checkpoints, and memory.
+//! The printed table of the figures that may grow with a table's log: the time to open the table,
+//! checkpoints, and memory.
 
-use super::cells::Percentile::{P50, P99};
-use super::cells::{marked_ms, or_dash, percentile_ms, stage_summary};
+use super::cells::or_dash;
 use super::table::{Row, text_table};
-use crate::analysis::aging_clause;
-use crate::measure::Stage;
-use crate::model::amounts::without_signed_zero;
-use crate::model::events::CheckpointOutcome;
-use crate::model::result::StepReport;
-use crate::model::units::grouped;
+use crate::base::amounts::without_signed_zero;
+use crate::base::units::grouped;
+use crate::judge::Run;
+use crate::report::answer::aging_clause;
+use crate::results::events::CheckpointOutcome;
+use crate::results::result::StepReport;
 
 /// The table, with one row for each rate. `preload_versions` is the number of versions that were
 /// added to each Delta table before the run.
-pub(super) fn log_age_table(preload_versions: u64, steps: &[StepReport]) -> String {
+pub(super) fn log_age_table(preload_versions: u64, runs: &[Run]) -> String {
     let mut text = if preload_versions == 0 {
         "log age:\n".to_owned()
     } else {
         let versions = grouped(preload_versions);
         format!("log age, each table preloaded with {versions} versions:\n")
     };
-    text.push_str(&text_table(steps.iter().map(row), &[]));
+    text.push_str(&text_table(runs.iter().map(row), &[]));
     text.push_str("`open ms` and `RSS growth` show the producer first, then the consumer\n");
-    for step in steps {
-        if step.client.ages() {
+    for run in runs {
+        if run.measured.client.ages() {
             text.push_str(&format!(
                 "rate {}: {}\n",
-                step.rate.grouped(),
-                aging_clause(step)
+                run.rate().grouped(),
+                aging_clause(&run.measured)
             ));
         }
-        text.push_str(&missing_checkpoint_notes(step));
+        text.push_str(&missing_checkpoint_notes(&run.measured));
     }
     text
 }
 
-fn row(step: &StepReport) -> Row {
-    let producer = &step.producer;
-    let consumer = &step.consumer;
+fn row(run: &Run) -> Row {
+    let producer = &run.measured.producer;
+    let consumer = &run.measured.consumer;
     let versions = consumer
         .last_version
         .map(|last| format!("{}-{}", grouped(consumer.first_version), grouped(last)));
-    let commit_time = producer.commit_time.as_ref();
-    let discovered = stage_summary(step, Stage::Discovered);
-    let discovered_p50 =
-        discovered.map(|stage| marked_ms(stage.p50_us, P50, &stage.unsupported_percentiles));
-    let discovered_p99 =
-        discovered.map(|stage| marked_ms(stage.p99_us, P99, &stage.unsupported_percentiles));
-    let checkpoint_time = mean_checkpoint_seconds(step).map(|seconds| format!("{seconds:.2}"));
+    let checkpoint_time =
+        mean_checkpoint_seconds(&run.measured).map(|seconds| format!("{seconds:.2}"));
 
     let producer_open = in_ms(producer.cold_open_seconds);
     let consumer_open = or_dash(consumer.cold_open_seconds.map(in_ms));
-    let producer_growth = or_dash(step.rss_growth.producer.map(signed_percent));
-    let consumer_growth = or_dash(step.rss_growth.consumer.map(signed_percent));
+    let producer_growth = or_dash(run.measured.rss_growth.producer.map(signed_percent));
+    let consumer_growth = or_dash(run.measured.rss_growth.consumer.map(signed_percent));
 
     vec![
-        ("rate/s", step.rate.grouped()),
+        ("rate/s", run.rate().grouped()),
         ("versions", or_dash(versions)),
-        ("commit p50 ms", or_dash(percentile_ms(commit_time, P50))),
-        ("p99 ms", or_dash(percentile_ms(commit_time, P99))),
-        ("discovered p50 ms", or_dash(discovered_p50)),
-        ("p99 ms", or_dash(discovered_p99)),
         ("open ms", format!("{producer_open} {consumer_open}")),
         ("checkpoints", grouped(producer.checkpoints.made)),
         ("s each", or_dash(checkpoint_time)),

@@ -2,7 +2,8 @@
 
 use super::findings::{baseline_sections, comparison_rows, settings_lines};
 use super::table::{Row, column_names, values};
-use crate::analysis::{Answer, Comparison, Kind, ResultSet};
+use crate::judge::{Comparison, Kind, ResultSet};
+use crate::report::answer::Answer;
 
 /// GitHub refuses a comment of more than 65,536 characters. This limit leaves room for a few lines
 /// around the report.

@@ -3,11 +3,13 @@
 use chrono::{DateTime, SecondsFormat};
 use indicatif::HumanBytes;
 
+use crate::base::amounts::counted;
+use crate::console::advice::{on_same_store, quoted};
 use crate::cost::Stored;
-use crate::model::amounts::counted;
-use crate::terminal::advice::{on_same_store, quoted};
-use s3mq_queue::command::{CommitSummary, FileTotals, QueueSummary, RoundEffects};
-use s3mq_queue::{RetentionOptions, SubscriptionBehind};
+use s3mq_queue::SubscriptionBehind;
+use s3mq_queue::command::{
+    CommitSummary, FileTotals, QueueSummary, RetentionOptions, RoundEffects,
+};
 
 /// The lines of `s3mq stats` about the queue itself.
 pub(crate) fn summary_lines(summary: &QueueSummary) -> Vec<String> {

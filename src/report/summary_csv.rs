@@ -4,44 +4,43 @@
 use serde_json::{Map, Value};
 
 use super::cells::{attempts_of_both_roles, stage_summary};
-use crate::analysis::{CatchUp, RunContext};
-use crate::cost::{ClusterName, MonthlyCost, minimum_usd};
-use crate::measure::Stage;
-use crate::model::config::{CommitInterval, value_name};
-use crate::model::events::Purpose;
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
-use crate::model::variant::varied_names;
+use crate::base::measure::Stage;
+use crate::cost::{ClusterName, minimum_usd};
+use crate::judge::{CatchUp, Run};
+use crate::results::events::Purpose;
+use crate::results::result::StepReport;
+use crate::spec::info::RunInfo;
+use crate::spec::options::{CommitInterval, value_name};
+use crate::spec::variant::varied_names;
 
-/// The bytes of the file; empty if there are no steps.
-pub(crate) fn summary_csv(info: &RunInfo, steps: &[StepReport]) -> Vec<u8> {
-    let rows = steps.iter().map(|step| SummaryRow::of_sweep(info, step));
-    csv_of(rows.collect())
+/// The bytes of the file; empty if there are no runs.
+pub(crate) fn summary_csv(runs: &[Run]) -> Vec<u8> {
+    csv_of(runs.iter().map(SummaryRow::of_sweep).collect())
 }
 
 /// The finished runs of one sweep.
 pub(crate) struct SummedSweep {
-    pub(crate) info: RunInfo,
     pub(crate) repetition: u16,
-    /// The results, lowest rate first.
-    pub(crate) steps: Vec<StepReport>,
+    /// The runs, lowest rate first.
+    pub(crate) runs: Vec<Run>,
 }
 
 /// The bytes of the file that covers all variants. It has further columns for the repetition, and
 /// for each varied option.
 pub(crate) fn summary_of_variants(sweeps: &[&SummedSweep]) -> Vec<u8> {
-    let names = varied_names(sweeps.iter().map(|sweep| &sweep.info.origin.variant));
+    let runs = sweeps.iter().flat_map(|sweep| &sweep.runs);
+    let names = varied_names(runs.map(|run| &run.info.origin.variant));
     let mut rows = Vec::new();
     for sweep in sweeps {
-        for step in &sweep.steps {
-            let mut row = SummaryRow::new(&sweep.info, step);
+        for run in &sweep.runs {
+            let mut row = SummaryRow::new(run);
             row.count("repetition", sweep.repetition.into());
             for name in &names {
                 let column = format!("vary_{}", name.replace('-', "_"));
-                let option = sweep.info.origin.variant.get(name);
+                let option = run.info.origin.variant.get(name);
                 row.text(&column, option.map_or("", |option| &option.value));
             }
-            add_client(&mut row, &sweep.info);
+            add_client(&mut row, &run.info);
             rows.push(row);
         }
     }
@@ -61,8 +60,8 @@ fn csv_of(rows: Vec<SummaryRow>) -> Vec<u8> {
 }
 
 /// The row of a rate as a JSON object; a field is `null` if nothing was measured.
-pub(crate) fn summary_json(info: &RunInfo, step: &StepReport) -> Map<String, Value> {
-    let row = SummaryRow::of_sweep(info, step);
+pub(crate) fn summary_json(run: &Run) -> Map<String, Value> {
+    let row = SummaryRow::of_sweep(run);
     row.cells
         .into_iter()
         .map(|(name, cell)| (name, cell.json()))
@@ -109,39 +108,40 @@ struct SummaryRow {
 
 impl SummaryRow {
     /// The whole row in the summary of one sweep.
-    fn of_sweep(info: &RunInfo, step: &StepReport) -> Self {
-        let mut row = Self::new(info, step);
-        add_client(&mut row, info);
+    fn of_sweep(run: &Run) -> Self {
+        let mut row = Self::new(run);
+        add_client(&mut row, &run.info);
         row
     }
 
     /// Adds the columns with which both kinds of summary begin, in the order of the file.
-    fn new(info: &RunInfo, step: &StepReport) -> Self {
+    fn new(run: &Run) -> Self {
+        let info = &run.info;
         let mut row = Self::default();
-        add_verdict_and_counts(&mut row, step);
-        add_latency(&mut row, info, step);
-        add_other_times(&mut row, step);
-        add_requests(&mut row, step);
-        add_memory_and_stalls(&mut row, step);
-        add_settings(&mut row, info, step);
-        add_transport(&mut row, info, step);
-        add_catch_up(&mut row, step);
-        add_confidence(&mut row, step);
-        let context = RunContext::new(info);
-        add_bill_and_objective(&mut row, info, &context, step);
+        add_verdict_and_counts(&mut row, &run.measured);
+        add_latency(&mut row, info, &run.measured);
+        add_other_times(&mut row, &run.measured);
+        add_requests(&mut row, &run.measured);
+        add_memory_and_stalls(&mut row, &run.measured);
+        add_settings(&mut row, info, &run.measured);
+        add_transport(&mut row, info, &run.measured);
+        add_catch_up(&mut row, &run.measured);
+        add_confidence(&mut row, &run.measured);
+        add_bill_and_objective(&mut row, run);
         row.text("variant", &info.origin.variant.to_text());
-        row.flag("lost_is_incomplete", step.consumer.lost_is_incomplete());
+        row.flag(
+            "lost_is_incomplete",
+            run.measured.consumer.lost_is_incomplete(),
+        );
         row.usd(
             "bill_with_all_commits_usd_per_month",
-            step.fewer_commits.map(|fewer| fewer.usd_per_month),
+            run.measured.fewer_commits.map(|fewer| fewer.usd_per_month),
         );
-        let high_usd = step
-            .has_store()
-            .then(|| MonthlyCost::of_run(step).high_usd());
+        let high_usd = run.measured.has_store().then(|| run.cost.high_usd());
         row.usd("bill_high_usd_per_month", high_usd);
         row.usd(
             "kafka_tuned_usd_per_month",
-            kafka_usd(&context, step, ClusterName::Tuned),
+            kafka_usd(run, ClusterName::Tuned),
         );
         row
     }
@@ -204,10 +204,9 @@ impl SummaryRow {
     }
 }
 
-/// Adds the client, which Kafka doesn't have. It follows the columns of the variants, because those
-/// were released before it and keep their places.
+/// Adds the client, which Kafka doesn't have. It is the last column, after those of the variants.
 fn add_client(row: &mut SummaryRow, info: &RunInfo) {
-    match info.client() {
+    match info.spec.client() {
         Some(client) => row.text("client", &client.to_string()),
         None => row.empty("client"),
     }
@@ -236,7 +235,7 @@ fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
 fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let latency = step.consumer.latency.as_ref();
     row.count("measured", latency.map_or(0, |latency| latency.count));
-    for percentile in info.settings.consumer_args.percentiles.iter() {
+    for percentile in info.spec.timing.percentiles.iter() {
         let measured = &step.consumer.percentiles;
         let value = measured.iter().find(|value| value.percentile == percentile);
         row.time_us(&format!("p{percentile}"), value.map(|value| value.us));
@@ -314,20 +313,21 @@ fn add_memory_and_stalls(row: &mut SummaryRow, step: &StepReport) {
 }
 
 fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
-    let run = &info.settings;
+    let spec = &info.spec;
     row.text("store", &info.environment.store);
     row.text("begun", &info.origin.begun);
-    row.count("producers", run.producers.into());
-    row.count("consumers", run.consumers.into());
-    row.count("tables", run.tables.into());
-    match run.commit_interval {
+    row.count("producers", spec.workload.producers.into());
+    row.count("consumers", spec.workload.consumers.into());
+    row.count("tables", spec.workload.tables.into());
+    match spec.commit_interval() {
         CommitInterval::Ms(ms) => row.count("autocommit_duration_ms", ms),
         CommitInterval::Auto => row.text("autocommit_duration_ms", "auto"),
     }
-    row.flag("group_commit", run.has_group_commit);
-    row.count("keys", run.key_count.unwrap_or(0).into());
-    row.text("partition_by", &value_name(&run.partition_by));
-    row.count("message_bytes", info.content.message.bytes() as u64);
+    row.flag("group_commit", spec.has_group_commit());
+    let keys = info.key_profile().map_or(0, |keys| keys.count());
+    row.count("keys", keys.into());
+    row.text("partition_by", &value_name(&spec.workload.partition_by));
+    row.count("message_bytes", info.spec.workload.message.bytes() as u64);
     row.rate("megabytes_per_second", info.megabytes_per_second(step));
 }
 
@@ -360,7 +360,6 @@ fn add_transport(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
         None => row.empty("commits_notified"),
     }
     row.time_us("round_trips", step.round_trips_us);
-    row.text("delays", &info.environment.delays);
     row.text("transport", &step.transport.to_string());
     row.seconds("clock_uncertainty", step.uncertainty_seconds());
     row.count("lost_leases", step.lost_leases.len() as u64);
@@ -388,29 +387,24 @@ fn add_confidence(row: &mut SummaryRow, step: &StepReport) {
 }
 
 /// The estimate of a run's topic on a cluster, in dollars a month.
-fn kafka_usd(context: &RunContext, step: &StepReport, cluster: ClusterName) -> Option<f64> {
-    Some(context.kafka_cost(step)?.on(cluster)?.usd_per_month)
+fn kafka_usd(run: &Run, cluster: ClusterName) -> Option<f64> {
+    Some(run.kafka_cost()?.on(cluster)?.usd_per_month)
 }
 
-fn add_bill_and_objective(
-    row: &mut SummaryRow,
-    info: &RunInfo,
-    context: &RunContext,
-    step: &StepReport,
-) {
-    let subscriptions = info.settings.subscription.names().count();
-    let billed_rate = context.deployment.billed_rate(step.rate).per_second();
+fn add_bill_and_objective(row: &mut SummaryRow, run: &Run) {
+    let subscriptions = run.info.spec.subscription_names().len();
+    let billed_rate = run.deployment.billed_rate(run.rate()).per_second();
     row.count("subscriptions", subscriptions as u64);
     row.rate("billed_rate", Some(billed_rate));
 
-    match context.assess(step).objective_word() {
+    match run.assessment.objective_word() {
         Some(word) => row.text("objective", word),
         None => row.empty("objective"),
     }
 
-    let kafka_usd = kafka_usd(context, step, context.kafka_side.cluster.name);
-    let bill_usd = step.bill.map(|bill| bill.usd_per_month);
-    let floor_usd = minimum_usd(step);
+    let kafka_usd = kafka_usd(run, run.kafka_side.cluster.name);
+    let bill_usd = run.measured.bill.map(|bill| bill.usd_per_month);
+    let floor_usd = minimum_usd(&run.measured);
     row.usd("kafka_estimate_usd_per_month", kafka_usd);
     row.usd("bill_usd_per_month", bill_usd);
     row.usd("bill_floor_usd_per_month", floor_usd);
@@ -430,10 +424,10 @@ mod tests {
             ("p99<100ms", Some("missed")),
             ("7:p99<100ms", None),
         ] {
-            let mut info = crate::model::tests::info_of("");
+            let mut info = crate::spec::tests::info_of("");
             info.goals.objective = vec![limit.to_owned()];
             assert_eq!(
-                summary_json(&info, &step)["objective"].as_str(),
+                summary_json(&Run::just_measured(&info, step.clone()))["objective"].as_str(),
                 said,
                 "{limit}"
             );
@@ -442,12 +436,12 @@ mod tests {
 
     #[test]
     fn a_row_has_kafkas_estimate() {
-        let info = crate::model::tests::info_of("--retention 1d");
+        let info = crate::spec::tests::info_of("--retention 1d --message-size 1024");
         let step = crate::fixtures::costing(1.0);
 
         assert_eq!(
-            summary_json(&info, &step)["kafka_estimate_usd_per_month"],
-            191.34
+            summary_json(&Run::just_measured(&info, step.clone()))["kafka_estimate_usd_per_month"],
+            195.05
         );
     }
 

@@ -1,39 +1,29 @@
-//! The report's detailed table of a sweep's latencies, with one row for each rate.
+//! The report's notes on a sweep and on each of its rates.
 
-use super::cells::{Percentile, UNSURE_MARK, latency_ms, one_decimal, or_dash, percentile_ms};
-use super::table::{Row, text_table};
-use crate::analysis::notes;
-use crate::measure::LatencySummary;
-use crate::model::amounts::measured_rate;
-use crate::model::client::Client;
-use crate::model::config::CommitInterval;
-use crate::model::events::{PauseSummary, Purpose};
-use crate::model::info::RunInfo;
-use crate::model::kafka::KafkaInfo;
-use crate::model::result::{BesidePause, PauseEffect, StepReport};
-use crate::model::units::grouped;
+use super::cells::{Percentile, or_dash, percentile_ms};
+use crate::base::amounts::measured_rate;
+use crate::base::measure::LatencySummary;
+use crate::base::units::grouped;
+use crate::judge::Run;
+use crate::report::answer::notes;
+use crate::results::events::PauseSummary;
+use crate::results::result::{BesidePause, PauseEffect, StepReport};
+use crate::spec::client::Client;
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::KafkaInfo;
+use crate::spec::options::CommitInterval;
 
-/// The results: the common configuration, one row for each rate, and notes, such as on lost,
-/// duplicated or reordered messages.
-pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
-    let mut text = heading(info, steps);
-    let rows = steps.iter().map(|step| row(info, step));
-    text.push_str(&text_table(rows, &[]));
-    if text.contains(UNSURE_MARK) {
-        text.push_str(&format!(
-            "{UNSURE_MARK} too few commits or messages lie beyond this percentile to be sure of \
-             it, or a slow machine may have raised it\n"
-        ));
-    }
-
-    for step in steps {
-        for note in rate_notes(info, step) {
-            text.push_str(&format!("rate {}: {note}\n", step.rate.grouped()));
+/// The common configuration, and notes such as those on lost, duplicated or reordered messages.
+pub(super) fn sweep_notes(info: &RunInfo, runs: &[Run]) -> String {
+    let mut text = heading(info, runs);
+    for run in runs {
+        for note in rate_notes(run) {
+            text.push_str(&format!("rate {}: {note}\n", run.rate().grouped()));
         }
     }
     // Only s3mq's own client can use notifications.
-    if info.settings.client == Client::S3mq
-        && let Some(line) = discovery_line(steps)
+    if info.spec.client() == Some(Client::S3mq)
+        && let Some(line) = discovery_line(runs)
     {
         text.push_str(&line);
     }
@@ -41,18 +31,18 @@ pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
 }
 
 /// A line with the configuration that all rates share.
-fn heading(info: &RunInfo, steps: &[StepReport]) -> String {
-    let store = steps
+fn heading(info: &RunInfo, runs: &[Run]) -> String {
+    let store = runs
         .iter()
-        .find_map(|step| step.producer.store_server.as_ref())
+        .find_map(|run| run.measured.producer.store_server.as_ref())
         .unwrap_or(&info.environment.store);
     let messages = describe_messages(info);
-    let settings = match &info.environment.kafka {
+    let settings = match info.spec.kafka() {
         Some(kafka) => kafka_settings(kafka),
         None => format!(
             "{}, client {}",
             describe_commits(info),
-            info.settings.client
+            info.spec.client().unwrap_or_default()
         ),
     };
     format!(
@@ -62,12 +52,12 @@ fn heading(info: &RunInfo, steps: &[StepReport]) -> String {
 }
 
 fn describe_messages(info: &RunInfo) -> String {
-    let Some(payload) = &info.content.payload_file else {
-        return format!("{}-byte messages", info.content.message.bytes());
+    let Some(payload) = &info.spec.workload.payload_file else {
+        return format!("{}-byte messages", info.spec.workload.message.bytes());
     };
     let file = payload.file.display();
     let mean_bytes = payload.mean_bytes;
-    if info.content.rows.is_some() {
+    if info.spec.rows().is_some() {
         format!("rows of {file} ({mean_bytes:.1} bytes of JSON on average)")
     } else {
         format!("messages of {file} ({mean_bytes:.1} bytes on average)")
@@ -75,12 +65,12 @@ fn describe_messages(info: &RunInfo) -> String {
 }
 
 fn describe_commits(info: &RunInfo) -> String {
-    let together = if info.settings.has_group_commit {
+    let together = if info.spec.has_group_commit() {
         " of all producers together"
     } else {
         ""
     };
-    match info.settings.commit_interval {
+    match info.spec.commit_interval() {
         CommitInterval::Ms(ms) => format!("a commit{together} every {ms} ms"),
         CommitInterval::Auto => format!("commits{together} as fast as the store takes them"),
     }
@@ -100,52 +90,13 @@ pub(super) fn kafka_settings(kafka: &KafkaInfo) -> String {
     text
 }
 
-fn row(info: &RunInfo, step: &StepReport) -> Row {
-    let achieved_rate = step.producer.achieved_rate.map(measured_rate);
-    let throughput = info.megabytes_per_second(step).map(one_decimal);
-    let mut row = vec![
-        ("rate/s", step.rate.grouped()),
-        ("sent", grouped(step.producer.committed)),
-        ("received", grouped(step.consumer.received)),
-        ("achieved/s", or_dash(achieved_rate)),
-        ("MB/s", or_dash(throughput)),
-        ("p50 ms", latency_ms(step, Percentile::P50)),
-        ("p75 ms", latency_ms(step, Percentile::P75)),
-        ("p85 ms", latency_ms(step, Percentile::P85)),
-        ("p95 ms", latency_ms(step, Percentile::P95)),
-        ("p99 ms", latency_ms(step, Percentile::P99)),
-        ("max ms", latency_ms(step, Percentile::Max)),
-    ];
-    if step.has_store() {
-        row.push(("PUTs", grouped(producer_puts(step))));
-        row.push(("GETs", grouped(consumer_gets(step))));
+fn rate_notes(run: &Run) -> Vec<String> {
+    let info = &run.info;
+    let mut notes = notes(run);
+    if info.spec.workload.consumer_pause.is_some() {
+        notes.extend(pause_notes(&run.measured));
     }
-    row.push(("verdict", step.verdict_in_words()));
-    row
-}
-
-fn producer_puts(step: &StepReport) -> u64 {
-    let requests = &step.producer.requests;
-    requests.attempts(Purpose::DataPut)
-        + requests.attempts(Purpose::HedgedPut)
-        + requests.attempts(Purpose::CommitPut)
-}
-
-fn consumer_gets(step: &StepReport) -> u64 {
-    let requests = &step.consumer.requests;
-    requests.attempts(Purpose::CommitGetHit)
-        + requests.attempts(Purpose::CommitGetMiss)
-        + requests.attempts(Purpose::DataGet)
-        + requests.attempts(Purpose::HedgedGet)
-}
-
-/// The notes on one rate that go below the table.
-fn rate_notes(info: &RunInfo, step: &StepReport) -> Vec<String> {
-    let mut notes = notes(step);
-    if info.settings.consumer_pause.is_some() {
-        notes.extend(pause_notes(step));
-    }
-    if let Some(ms) = info.full_file_ms(step.rate) {
+    if let Some(ms) = info.full_file_ms(run.rate()) {
         notes.push(format!(
             "at this rate a data file is full after {ms:.0} ms, before the commit interval is over"
         ));
@@ -203,10 +154,10 @@ fn compare_p99(
 }
 
 /// A line on how consumers found the commits, if any rate has recorded that.
-fn discovery_line(steps: &[StepReport]) -> Option<String> {
-    let discoveries: Vec<_> = steps
+fn discovery_line(runs: &[Run]) -> Option<String> {
+    let discoveries: Vec<_> = runs
         .iter()
-        .filter_map(|step| step.consumer.discovery.as_ref())
+        .filter_map(|run| run.measured.consumer.discovery.as_ref())
         .collect();
     if discoveries.is_empty() {
         return None;

@@ -1,10 +1,10 @@
 //! Lays out tables as text that fits the width of a terminal.
 
 use super::colour::with_colour;
-use crate::analysis::Tone;
-use crate::files::ownership::SUMMARY;
-use crate::terminal::console::Styled;
-use crate::terminal::wrap::terminal_width;
+use crate::console::terminal::Styled;
+use crate::console::wrap::terminal_width;
+use crate::report::answer::Tone;
+use crate::results::files::ownership::SUMMARY;
 
 /// The space between two columns.
 const GAP: &str = "  ";

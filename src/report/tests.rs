@@ -1,12 +1,11 @@
 //! Checks how every exporter shows a rate at which nothing was measured.
 
 use super::log_age_table::log_age_table;
-use super::rate_table::rate_table;
 use super::*;
-use crate::files::{Hlog, HlogSum, rate_json};
+use crate::base::measure::{Percentiles, Sample};
 use crate::fixtures::nothing_measured;
-use crate::measure::{Percentiles, Sample};
-use crate::model::tests::info_of;
+use crate::results::files::{Hlog, HlogSum, rate_json};
+use crate::spec::tests::info_of;
 
 fn text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes).unwrap()
@@ -15,9 +14,10 @@ fn text(bytes: Vec<u8>) -> String {
 #[test]
 fn what_was_not_measured_is_empty_null_or_a_dash() {
     let info = info_of("--warmup-seconds=1");
-    let steps = [nothing_measured()];
+    let steps = [crate::judge::Run::just_measured(&info, nothing_measured())];
 
-    let json: serde_json::Value = serde_json::from_slice(&rate_json(&info, &steps[0])).unwrap();
+    let json: serde_json::Value =
+        serde_json::from_slice(&rate_json(&info, &steps[0].measured)).unwrap();
     let result = &json["result"];
     for field in [
         "/consumer/latency",
@@ -45,7 +45,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
         );
     }
 
-    let summary = text(summary_csv(&info, &steps));
+    let summary = text(summary_csv(&steps));
     let mut lines = summary
         .lines()
         .map(|line| line.split(',').collect::<Vec<_>>());
@@ -71,7 +71,6 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "consumer_cold_open",
             "recovery",
             "commits_notified",
-            "delays",
             "round_trips",
             "clock_uncertainty",
             "pause_caught_up",
@@ -102,35 +101,9 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
         assert_eq!(field.is_empty(), unmeasured, "{name}: {field}");
     }
 
-    let table = rate_table(&info, &steps);
-    let cells: Vec<_> = table.lines().nth(2).unwrap().split_whitespace().collect();
-    assert_eq!(
-        cells,
-        [
-            "1",
-            "0",
-            "0",
-            "-",
-            "-",
-            "-",
-            "-",
-            "-",
-            "-",
-            "-",
-            "-",
-            "0",
-            "0",
-            "not",
-            "sustained"
-        ]
-    );
-
     let ages = log_age_table(0, &steps);
     let cells: Vec<_> = ages.lines().nth(2).unwrap().split_whitespace().collect();
-    assert_eq!(
-        cells,
-        ["1", "-", "-", "-", "-", "-", "0.0", "-", "0", "-", "-", "-"]
-    );
+    assert_eq!(cells, ["1", "-", "0.0", "-", "0", "-", "-", "-"]);
 
     let mut hlog = Hlog::new(Vec::new()).unwrap();
     hlog.write_interval(5_000_000, 1_000_000, &Sample::default())

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::run_result::read_csv;
-use crate::files::ownership::{SEARCH, is_ours};
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
+use crate::base::units::Rate;
+use crate::results::files::ownership::{SEARCH, is_ours};
+use crate::results::read_error::ReadError;
+use crate::results::result::StepReport;
+use crate::results::run_result::read_csv;
 
 /// One run of a search, as a row of `search.csv`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,11 +33,6 @@ fn rate_as_text<S: Serializer>(rate: &Rate, serializer: S) -> Result<S::Ok, S::E
     serializer.collect_str(rate)
 }
 
-pub(crate) fn p99_seconds(step: &StepReport) -> Option<f64> {
-    let latency = step.consumer.latency.as_ref()?;
-    Some(latency.p99_us as f64 / 1e6)
-}
-
 impl Attempt {
     /// Reads the attempts from the `search.csv` in `directory`. The list is empty if no search
     /// wrote that file.
@@ -52,7 +47,7 @@ impl Attempt {
     /// Whether `step` is the result of this run.
     pub(crate) fn is_of(&self, step: &StepReport) -> bool {
         self.rate == step.rate
-            && self.p99_seconds == p99_seconds(step)
+            && self.p99_seconds == step.p99_us().map(|us| us as f64 / 1e6)
             && (self.usd_per_month - step.cost.usd_per_month()).abs() < 1e-6
     }
 }

@@ -7,10 +7,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use strum::EnumDiscriminants;
 
 use super::bandwidth::{BandwidthLimit, ClientLimit};
-use super::client::Client;
 use super::lease::{LeaseLoss, LeaseLossCause};
 use super::result::{Outcome, StepReport, Verdict};
-use super::units::grouped;
+use crate::base::units::grouped;
+use crate::spec::client::Client;
 
 /// Why a rate isn't sustained, or why s3mq may have limited its figures. The variants are in the
 /// order of their rank.

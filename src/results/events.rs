@@ -8,21 +8,23 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Interval;
 
-pub use crate::measure::LatencySummary;
-use crate::measure::{ChosenPercentile, Commit, Integrity, Latencies, Sample, StageSummary};
-use crate::model::bandwidth::Transfers;
-use crate::model::cost::Load;
-use crate::model::cost::bill::RoleLoads;
-use crate::model::kafka::KafkaLimits;
-use crate::model::lease::LeaseLoss;
-use crate::system::machine::ResourceUsage;
-pub use s3mq_queue::CheckpointOutcome;
-pub use s3mq_queue::storage::{Purpose, RequestRow, StoreClock};
-pub use s3mq_queue::storage::{Requests, StoreStalls};
-pub use s3mq_queue::{Activity, Discovery, Maintained, ProducerEpoch, WaitReason};
+pub(crate) use crate::base::measure::LatencySummary;
+use crate::base::measure::{ChosenPercentile, Commit, Integrity, Latencies, Sample, StageSummary};
+use crate::base::system::machine::ResourceUsage;
+use crate::base::units::grouped;
+use crate::results::bandwidth::Transfers;
+use crate::results::cost::Load;
+use crate::results::cost::bill::RoleLoads;
+use crate::results::kafka_limits::KafkaLimits;
+use crate::results::lease::LeaseLoss;
+pub(crate) use s3mq_queue::command::CheckpointOutcome;
+pub(crate) use s3mq_queue::command::{Activity, Discovery, ProducerEpoch};
+pub(crate) use s3mq_queue::storage::{Purpose, StoreClock};
+pub(crate) use s3mq_queue::storage::{Requests, StoreStalls};
+pub(crate) use s3mq_queue::{Maintained, WaitReason};
 
 /// An event, which is written as one line of JSON. Add anything new that a role reports to this
-/// enum. The public types that it contains are part of the released API, and must not change.
+/// enum.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum Event {
@@ -44,6 +46,11 @@ pub(crate) enum Event {
     /// How late each commit so far has reached the consumer. A consumer in a bench reports this
     /// about once a second, and once more when it ends.
     Lateness { commits: Vec<Commit> },
+    /// A consumer has found that committed messages are lost. More may follow.
+    Lost {
+        /// The lost messages that it has counted so far.
+        messages: u64,
+    },
     /// An event that may affect the latency of messages, such as a checkpoint.
     Mark(Mark),
     /// A checkpoint of a table was written.
@@ -90,6 +97,8 @@ pub(crate) enum Event {
         /// The consumer's report up to the loss of the lease. The consumer counts as interrupted.
         consumed: Box<Consumed>,
     },
+    /// A role of a bench has got a signal to stop. It goes on until the bench stops it.
+    Signalled,
     /// The role failed. The process ends with `exit_code`.
     Failed {
         /// The error message, on one line.
@@ -155,15 +164,22 @@ pub(crate) fn share_left(since_anchor_us: i64, interval_us: i64) -> f64 {
 
 /// One interval of a producer's timeline.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct SentInterval {
+pub(crate) struct SentInterval {
     /// The number of the interval: whole intervals since the clock anchor.
     pub index: i64,
     /// Messages handed over in the interval.
     pub messages: u64,
+    /// By how much the interval has changed the number of messages that are due, and not yet handed
+    /// over.
+    #[serde(default)]
+    pub overdue_change: i64,
     /// Times from when a message was due to its hand-over; empty without a schedule.
     pub send_delays: Latencies,
     /// Durations of the commits that were acknowledged in the interval.
     pub commit_times: Latencies,
+    /// Durations of the PUTs within those commits; only for the client `deltalake`.
+    #[serde(default)]
+    pub put_times: Latencies,
     /// Resident memory of the process at the end of the interval, in bytes; 0 if the system doesn't
     /// report it.
     pub rss_bytes: u64,
@@ -171,7 +187,7 @@ pub struct SentInterval {
 
 /// One interval of a consumer's timeline.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct ReceivedInterval {
+pub(crate) struct ReceivedInterval {
     /// The number of the interval: whole intervals since the clock anchor.
     pub index: i64,
     /// Messages delivered in the interval.
@@ -190,7 +206,7 @@ pub struct ReceivedInterval {
 
 /// A round of a table's retention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct MaintenanceRound {
+pub(crate) struct MaintenanceRound {
     /// What the round did.
     #[serde(flatten)]
     pub maintained: Maintained,
@@ -202,7 +218,7 @@ pub struct MaintenanceRound {
 
 /// Something other than a message, at a point in time of the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Mark {
+pub(crate) struct Mark {
     /// What happened.
     pub kind: MarkKind,
     /// The version of the table that the event concerns.
@@ -220,7 +236,7 @@ pub struct Mark {
 /// The kind of a [`Mark`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum MarkKind {
+pub(crate) enum MarkKind {
     /// A checkpoint of the table was due.
     Checkpoint,
 }
@@ -240,7 +256,7 @@ pub struct CheckpointCounts {
 
 /// The final report of a producer.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Produced {
+pub(crate) struct Produced {
     /// The producer's id and epoch.
     #[serde(flatten)]
     pub by: ProducerEpoch,
@@ -255,7 +271,7 @@ pub struct Produced {
 
 /// Histograms of a producer's times.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct ProducerTimes {
+pub(crate) struct ProducerTimes {
     /// The time from when a message was due to its hand-over.
     pub send_delay: Latencies,
     /// The time from a commit's PUT to its acknowledgement.
@@ -378,7 +394,7 @@ pub struct OpenStream {
 
 /// The final report of a consumer.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Consumed {
+pub(crate) struct Consumed {
     /// What the consumer received.
     #[serde(flatten)]
     pub summary: ConsumerSummary,
@@ -595,6 +611,15 @@ impl ConsumerSummary {
     /// Whether [`Self::lost`] may be too low, because the consumer didn't see all versions.
     pub(crate) fn lost_is_incomplete(&self) -> bool {
         self.removed_versions() > 0 || !self.ended.has_all()
+    }
+
+    /// [`Self::lost`] for people, which says if the count may be too low.
+    pub(crate) fn lost_in_words(&self) -> String {
+        match self.lost() {
+            lost if !self.lost_is_incomplete() => grouped(lost),
+            0 => "none known".to_owned(),
+            lost => format!("at least {}", grouped(lost)),
+        }
     }
 
     /// Whether every committed message came once, in order and readable.

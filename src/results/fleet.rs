@@ -4,8 +4,8 @@ use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::units::{Seconds, count};
-use crate::system::machine::Machine;
+use crate::base::system::machine::Machine;
+use crate::base::units::{Seconds, count};
 use s3mq_queue::storage::{LakePath, Requests};
 
 /// How long a leader waits for its workers, and a worker for its leader.
@@ -45,7 +45,7 @@ pub(crate) enum Side {
 
 /// The hosts of one rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct FleetReport {
+pub(crate) struct FleetReport {
     /// The workers that had a role.
     pub hosts: Vec<HostReport>,
     /// The requests by which the workers and the leader coordinated since the previous rate. No
@@ -57,7 +57,7 @@ pub struct FleetReport {
 
 /// A worker, as it describes itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Host {
+pub(crate) struct Host {
     /// The worker's name.
     pub name: String,
     /// The worker's machine, with the limit of its memory.
@@ -70,7 +70,7 @@ pub struct Host {
 
 /// A worker's part in a rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct HostReport {
+pub(crate) struct HostReport {
     /// The worker.
     #[serde(flatten)]
     pub host: Host,
@@ -87,7 +87,7 @@ pub struct HostReport {
 
 /// How far one clock is ahead of another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     /// The lower bound, in microseconds.
     pub min_us: i64,
     /// The upper bound, in microseconds.

@@ -11,17 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
 use super::events::ConsumerSummary;
+use crate::spec::Assignment;
 use s3mq_queue::SubscriptionName;
-
-/// A consumer's table and group. Consumers with the same assignment divide the table's messages
-/// among themselves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Assignment {
-    /// The table's number, counted from 1.
-    pub(crate) table: u16,
-    /// The group's number, counted from 0 in the order of the subscriptions.
-    pub(crate) group: usize,
-}
 
 /// The number of messages that every group has received, given the assignment and the message count
 /// of each consumer.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fleet::FleetReport;
 use super::result::StepReport;
-use crate::system::machine::{CpuUsage, Machine, MachineLoad};
+use crate::base::system::machine::{CpuUsage, MachineLoad};
 
 /// The idle store's median times for the requests that carry a message.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -35,15 +35,6 @@ pub(crate) struct StoreAccess {
     pub(crate) calls_kms: bool,
     /// The store's address and the settings of uploads, in words.
     pub(crate) description: String,
-}
-
-/// The settings that a fleet's workers bring along. Each different value is listed once.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct WorkerSettings {
-    /// The workers' machines.
-    pub(crate) machines: Vec<Machine>,
-    /// The addresses at which the workers reach the store or Kafka, in words.
-    pub(crate) stores: BTreeSet<String>,
 }
 
 /// What a launcher has measured on one host.

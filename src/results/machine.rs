@@ -1,10 +1,10 @@
 //! Detects when the bottleneck was the measuring machine rather than the store.
 
-use crate::model::cause::MachineSign;
-use crate::model::events::{Consumed, Produced};
-use crate::model::result::{Outcome, Process};
-use crate::model::role::Kind;
-use crate::system::machine::ResourceUsage;
+use crate::base::system::machine::ResourceUsage;
+use crate::results::cause::MachineSign;
+use crate::results::events::{Consumed, Produced};
+use crate::results::result::{Outcome, Process};
+use crate::spec::role::Kind;
 
 /// A process is busy if it uses more than this share of a core.
 const BUSY_CORE: f64 = 0.9;

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::units::Rate;
-use super::variant::{Variant, distinct};
+use crate::base::units::Rate;
+use crate::spec::info::Goals;
+use crate::spec::variant::{Variant, distinct};
 
 /// What a command planned, what became of each run, and how the command ended.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -32,10 +33,17 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    pub(crate) fn goals(&self) -> Goals {
+        Goals {
+            objective: self.objective.clone(),
+            asserted: self.asserted.clone(),
+        }
+    }
+
     pub(crate) const VERSION: u32 = 1;
     /// The file's name. It doesn't end in `.json`, because scripts take `*.json` for the rates.
     pub(crate) const FILE: &str = "bench.record";
-    /// The file's name until a run has finished. An earlier record stays until then.
+    /// The file's name until a run has finished.
     pub(crate) const PARTIAL_FILE: &str = "bench.partial";
 
     pub(crate) fn has_results(&self) -> bool {

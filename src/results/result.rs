@@ -1,35 +1,30 @@
 //! The result of one rate of a sweep, with its whole configuration.
 //!
-//! Add new fields to the groups of [`RunInfo`] and to [`StepReport`]. The public types that they
-//! contain are part of the released API, and must not change.
-
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+//! Add new fields to the groups of [`RunInfo`] and to [`StepReport`].
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use super::cause::Cause;
-use super::client::Client;
-use super::config::RecordStats;
 use super::hosts::WorkerReport;
-use super::info::RunInfo;
-use crate::measure::{Aging, Bounds, LatencySummary};
-use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
-use crate::model::config::DeadlineArgs;
-use crate::model::cost::Cost;
-use crate::model::cost::bill::{Bill, Loads};
-use crate::model::events::{
+use crate::base::measure::{Aging, Bounds, LatencySummary};
+use crate::base::system::machine::MachineLoad;
+use crate::base::units::Rate;
+use crate::results::bandwidth::{BandwidthLimit, ClientLimit};
+use crate::results::cost::Cost;
+use crate::results::cost::bill::{Bill, Loads};
+use crate::results::events::{
     Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,
 };
-use crate::model::fleet::FleetReport;
-use crate::model::groups::SubscriptionReport;
-use crate::model::kafka::{KafkaBatches, KafkaLimits};
-use crate::model::lease::LostLease;
-use crate::model::units::{Rate, Seconds};
-use crate::model::workload::PayloadFormat;
-use crate::system::machine::MachineLoad;
+use crate::results::fleet::FleetReport;
+use crate::results::groups::SubscriptionReport;
+use crate::results::kafka_limits::KafkaLimits;
+use crate::results::lease::LostLease;
+use crate::spec::TransportKind;
+use crate::spec::client::Client;
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::KafkaBatches;
 
 /// The version of the results that this build writes. Added fields don't change it.
 pub(crate) const FORMAT_VERSION: u64 = 3;
@@ -54,31 +49,6 @@ pub(crate) enum FormatError {
     TooNew(u64),
 }
 
-/// What carries the messages.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    Serialize,
-    Deserialize,
-    JsonSchema,
-    clap::ValueEnum,
-    strum::Display,
-)]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-#[non_exhaustive]
-pub enum TransportKind {
-    /// Delta Lake tables on an S3 store
-    #[default]
-    Delta,
-    /// Topics of an Apache Kafka cluster
-    Kafka,
-}
-
 /// How the store coped with a rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -96,7 +66,7 @@ pub enum Outcome {
 
 /// An outcome with its reasons.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Verdict {
+pub(crate) struct Verdict {
     /// The outcome.
     pub outcome: Outcome,
     /// Whether the figures may be limited by the benchmark or its machine instead of the store.
@@ -114,65 +84,6 @@ impl std::fmt::Display for Verdict {
         };
         write!(f, "{}{mark}", <&str>::from(self.outcome))
     }
-}
-
-/// A file whose records were sent as messages, repeatedly.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct PayloadFile {
-    /// The file's path, as it was given.
-    pub file: PathBuf,
-    /// How the file's records are delimited.
-    pub format: PayloadFormat,
-    /// The number of records.
-    pub records: usize,
-    /// The mean size of a record, in bytes.
-    pub mean_bytes: f64,
-}
-
-impl PayloadFile {
-    pub(crate) fn stats(&self) -> RecordStats {
-        RecordStats {
-            count: self.records,
-            mean_bytes: self.mean_bytes,
-        }
-    }
-}
-
-/// A latency model with all its values, so that results can be compared and runs repeated.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct StoreModel {
-    /// The model's name.
-    pub name: String,
-    /// The seed of the model's random numbers.
-    pub seed: u64,
-    /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't
-    /// locked.
-    pub key_lock_ms: u16,
-    /// Whether the store offers notifications.
-    pub notifications: bool,
-    /// By operation: percentiles in milliseconds, and the speeds of bodies.
-    pub operations: BTreeMap<String, BTreeMap<String, f64>>,
-}
-
-/// A fault file with all its rules, so that results can be compared and runs repeated.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct FaultRules {
-    /// The file's path, as it was given.
-    pub file: String,
-    /// The seed of the rules' random numbers.
-    pub seed: u64,
-    /// The rules, as written in the file.
-    pub rules: Vec<serde_json::Value>,
-}
-
-/// The deadlines of a run, in seconds.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Deadlines {
-    /// Timeouts of requests, and of an outage of the store.
-    #[serde(flatten)]
-    pub requests: DeadlineArgs,
-    /// How long consumers may take to catch up once the producers are done.
-    pub drain_timeout_seconds: Seconds,
 }
 
 /// The result of one rate.
@@ -212,10 +123,14 @@ pub(crate) struct StepReport {
     /// short to tell, and for other clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) aging: Option<Aging>,
-    /// How well the sent records compress in Kafka's batches, if they are only a part of the
-    /// payload file. Otherwise `run.kafka_batches` holds.
+    /// How well the sent records compress in Kafka's batches, if a run on Kafka has sent only a
+    /// part of the payload file. Otherwise `run.kafka_batches` holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_batches: Option<KafkaBatches>,
+    /// How many times larger the data files would be with all records of the payload file, and not
+    /// only those that were sent. The cost is for that size. `None` without a payload file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) whole_file_factor: Option<f64>,
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,
@@ -387,6 +302,24 @@ impl StepReport {
     }
 }
 
+impl RunInfo {
+    /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per
+    /// second.
+    pub(crate) fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
+        step.producer
+            .achieved_rate
+            .map(|rate| rate * self.sent_message_bytes(step) / 1e6)
+    }
+
+    /// Like [`Self::mean_message_bytes`], for the messages that a run has sent.
+    pub(crate) fn sent_message_bytes(&self, step: &StepReport) -> f64 {
+        if self.spec.workload.payload_file.is_none() {
+            return self.mean_message_bytes();
+        }
+        self.mean_message_bytes() * step.size_factor(self.expected_data_bytes())
+    }
+}
+
 /// The number of messages that the producers of `table` were asked to send.
 pub(crate) fn planned_for_table(producers: &[Process<Produced>], table: u16) -> u64 {
     producers
@@ -417,7 +350,7 @@ pub(crate) struct LatencyShift {
 
 /// The result of one process.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Process<Account> {
+pub(crate) struct Process<Account> {
     /// The process's display name, such as `producer 2 of 6`.
     #[serde(skip)]
     pub name: String,
@@ -432,7 +365,7 @@ pub struct Process<Account> {
 
 /// How often a fault rule matched and had an effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct FaultCount {
+pub(crate) struct FaultCount {
     /// The rule's place in its file, counted from 1.
     pub position: usize,
     /// The rule's name.
@@ -449,7 +382,7 @@ pub struct FaultCount {
 
 impl FaultCount {
     /// The difference between `counts` and the `earlier` counts of the same rules.
-    pub fn since(counts: Vec<Self>, earlier: &[Self]) -> Vec<Self> {
+    pub(crate) fn since(counts: Vec<Self>, earlier: &[Self]) -> Vec<Self> {
         counts
             .into_iter()
             .zip(earlier)
@@ -472,7 +405,7 @@ impl FaultCount {
 /// first tenth after the warm-up: 0.05 is 5 % more. `None` if there are fewer than ten intervals,
 /// or the system doesn't report memory.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct RssGrowth {
+pub(crate) struct RssGrowth {
     /// The growth of the largest producer.
     pub producer: Option<f64>,
     /// The growth of the largest consumer.
@@ -482,7 +415,7 @@ pub struct RssGrowth {
 /// Latencies of the other consumers and commit times, while a consumer paused and caught up, and in
 /// the other intervals in which something was measured.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct PauseEffect {
+pub(crate) struct PauseEffect {
     /// The times from the interval in which the pause began to the one in which the consumer had
     /// caught up.
     pub during_pause: BesidePause,
@@ -492,7 +425,7 @@ pub struct PauseEffect {
 
 /// Times that a consumer's pause may affect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct BesidePause {
+pub(crate) struct BesidePause {
     /// Latencies of the consumers that don't pause; `None` if there are none.
     pub other_consumers: Option<LatencySummary>,
     /// The time from a commit's PUT to its acknowledgement.
@@ -500,18 +433,12 @@ pub struct BesidePause {
 }
 
 /// `{rate}.json`: the result of one rate with everything it was run with. Fields ending in `_us`
-/// are microseconds, `_ms` milliseconds. Files also have the deprecated fields that
-/// docs/compatibility.md lists.
+/// are microseconds, `_ms` milliseconds.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(title = "Result of one rate of s3mq bench")]
 pub(crate) struct ResultFile {
     /// The version of this format.
     pub(crate) format_version: u64,
-    #[serde(serialize_with = "serialize_info")]
     pub(crate) run: RunInfo,
     pub(crate) result: StepReport,
-}
-
-fn serialize_info<S: Serializer>(info: &RunInfo, serializer: S) -> Result<S::Ok, S::Error> {
-    info.to_json().serialize(serializer)
 }

@@ -6,18 +6,19 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::scope::Scope;
-use crate::analysis::results::settings::{
+use crate::base::input;
+use crate::results::files::ownership::{Origin, RateFile};
+use crate::results::old_causes::restore_causes;
+use crate::results::read_error::ReadError;
+use crate::results::record::InvocationKey;
+use crate::results::result::StepReport;
+use crate::results::scope::Scope;
+use crate::results::settings::{
     MissingFields, Settings, differing_settings, quoted_name, refit_note,
 };
-use crate::analysis::results::upgrade::upgrade;
-use crate::cost::add_unmeasured_costs;
-use crate::files::ownership::{Origin, RateFile};
-use crate::input;
-use crate::model::info::RunInfo;
-use crate::model::record::InvocationKey;
-use crate::model::result::StepReport;
+use crate::results::upgrade::upgrade;
+use crate::spec::info::RunInfo;
+use crate::spec::prices::OWN_MACHINES_AS_OF;
 
 /// A run of a sweep, as read from `{rate}.json`.
 #[derive(Clone, Debug, Deserialize)]
@@ -51,6 +52,9 @@ pub(crate) struct Interval {
     pub(crate) backlog: u64,
     /// The backlog on average over the interval; `None` in results before 0.1.10.
     pub(crate) mean_backlog: Option<f64>,
+    /// The messages that were due and not yet sent at the end of the interval; `None` in results
+    /// before 0.2.0.
+    pub(crate) overdue: Option<u64>,
     /// Checkpoints that began in the interval.
     pub(crate) checkpoints: u64,
 }
@@ -69,12 +73,14 @@ impl RunResult {
                 error,
             })?;
         run.missing = missing;
-        run.result.client = run.info.settings.client;
+        run.result.client = run.info.spec.client().unwrap_or_default();
         run.file = path.with_file_name(format!("{}.json", file.rate));
 
-        // Older results lack these fields, but have everything to calculate them.
+        // Older results lack these fields.
         run.result.lost_is_incomplete = run.result.consumer.lost_is_incomplete();
-        add_unmeasured_costs(&mut run.result, &run.info);
+        restore_causes(&mut run.result);
+        let prices = &mut run.info.pricing.prices;
+        prices.are_own_machines = prices.as_of == OWN_MACHINES_AS_OF;
         Ok(run)
     }
 
@@ -82,21 +88,8 @@ impl RunResult {
         Origin::of(&self.info).key()
     }
 
-    /// Reads the rate's timeline.
-    ///
-    /// # Errors
-    /// When the file can't be read, on one line.
-    pub(crate) fn timeline(&self) -> Result<Vec<Interval>, ReadError> {
-        read_csv(&self.file_with_extension("intervals.csv"))
-    }
-
     pub(crate) fn settings(&self) -> Settings {
-        let server = self.result.producer.store_server.clone();
-        Settings {
-            info: self.info.clone(),
-            server,
-            missing: self.missing.clone(),
-        }
+        Settings::measured(&self.info, &self.result, &self.missing)
     }
 
     /// The first setting in which `info` differs from this result. If there is such a setting, the
@@ -126,23 +119,23 @@ impl RunResult {
         }
         extensions
             .into_iter()
-            .all(|extension| self.file_with_extension(extension).exists())
+            .all(|extension| file_beside(&self.file, &self.result, extension).exists())
     }
+}
 
-    /// The file of this rate with another extension.
-    pub(crate) fn file_with_extension(&self, extension: &str) -> PathBuf {
-        let suffix = if self.result.producer.interrupted {
-            ".partial"
-        } else {
-            ""
-        };
-        self.file.with_extension(format!("{extension}{suffix}"))
-    }
+/// The file of a rate with another extension than its `json`.
+pub(crate) fn file_beside(json: &Path, result: &StepReport, extension: &str) -> PathBuf {
+    let suffix = if result.producer.interrupted {
+        ".partial"
+    } else {
+        ""
+    };
+    json.with_extension(format!("{extension}{suffix}"))
 }
 
 /// Reads all rows of a CSV file that has a header.
 pub(crate) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, ReadError> {
-    let content = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
+    let content = input::read_log(path).map_err(|error| ReadError::unreadable(path, error))?;
     csv::Reader::from_reader(content.as_slice())
         .into_deserialize()
         .collect::<Result<_, _>>()

@@ -5,21 +5,15 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
-use crate::analysis::results::scope::Scope;
-use crate::model::client::Client;
-use crate::model::info::{RunInfo, option_of_setting};
-use crate::model::store::{comparable_header, refitted_model};
-use crate::model::variant::distinct;
-use crate::system::machine::Machine;
-
-/// The settings that a client fixes, or for which each client has its own default.
-const SETTINGS_OF_A_CLIENT: [&str; 5] = [
-    "checkpoint_interval",
-    "hedging",
-    "notifications",
-    "poll",
-    "poll_interval_ms",
-];
+use crate::base::system::machine::Machine;
+use crate::results::result::StepReport;
+use crate::results::scope::{Scope, blank_defaults_of_client};
+use crate::spec::Workload;
+use crate::spec::client::Client;
+use crate::spec::info::{RunInfo, option_of_setting};
+use crate::spec::options::PollPolicy;
+use crate::spec::store::{comparable_header, refitted_model};
+use crate::spec::variant::distinct;
 
 /// The fields that an older result doesn't record. They hold placeholders, which are neither shown
 /// nor compared.
@@ -43,6 +37,14 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    pub(crate) fn measured(info: &RunInfo, result: &StepReport, missing: &MissingFields) -> Self {
+        Self {
+            info: info.clone(),
+            server: result.producer.store_server.clone(),
+            missing: missing.clone(),
+        }
+    }
+
     pub(crate) fn planned(info: &RunInfo) -> Self {
         Self {
             info: info.clone(),
@@ -59,10 +61,12 @@ impl Settings {
         info.origin.invocation = None;
         // The variant only repeats some of the other settings.
         info.origin.variant = Default::default();
+        // These figures follow from the payload file and its field.
+        info.key_stats = None;
         let workers = info.environment.worker_settings.take();
-        let mut json = info.to_json();
+        let mut json = serde_json::json!(info);
 
-        if let Some(rows) = &self.info.content.rows {
+        if let Some(rows) = self.info.spec.rows() {
             // A summary stands for the rows. Their schema is too long to show, and their sizes
             // follow from the schema and the messages.
             let schema = &rows.table.schema;
@@ -87,7 +91,7 @@ impl Settings {
 
     /// Drops the backend's name from the store's description, since a worker records none.
     fn describe_store_as_a_worker(&mut self) {
-        if self.info.environment.kafka.is_none()
+        if self.info.spec.kafka().is_none()
             && let Some((_backend, address)) = self.info.environment.store.split_once(", ")
         {
             self.info.environment.store = address.to_owned();
@@ -97,26 +101,27 @@ impl Settings {
     /// The part of [`Self::by_name`] that counts within `scope`.
     fn within(mut self, scope: Scope) -> BTreeMap<String, String> {
         self.server = self.server.as_deref().map(comparable_header);
-        let mut settings = self.by_name();
-        scope.narrow(&mut settings, &self.info);
-        settings
+        // A run that is about to join a sweep doesn't know the store's `Server` header yet.
+        if scope == Scope::Sweep {
+            self.server = None;
+        }
+        scope.narrow(&mut self.info);
+        self.by_name()
     }
 
     /// Rounds the warm-up up to whole commit intervals.
     fn round_warmup(&mut self) {
-        let run = &mut self.info.settings;
-        let interval = run.commit_interval.as_duration().as_secs_f64();
-        run.warmup_seconds = (run.warmup_seconds / interval - 1e-9).ceil() * interval;
+        let spec = &mut self.info.spec;
+        let interval = spec.commit_interval().as_duration().as_secs_f64();
+        spec.timing.warmup_seconds =
+            (spec.timing.warmup_seconds / interval - 1e-9).ceil() * interval;
     }
 
     /// Adds the Kafka client defaults that this run's build lacked, but that the builds of other
     /// `runs` had.
     fn add_kafka_defaults_of(&mut self, runs: &[Self]) {
-        if let Some(kafka) = &mut self.info.environment.kafka {
-            for other in runs
-                .iter()
-                .filter_map(|run| run.info.environment.kafka.as_ref())
-            {
+        if let Some(kafka) = self.info.spec.kafka_mut() {
+            for other in runs.iter().filter_map(|run| run.info.spec.kafka()) {
                 kafka.settings.extend(kafka.lacking_defaults_of(other));
             }
         }
@@ -195,18 +200,26 @@ pub(crate) fn differing_settings(runs: &[Settings], scope: Scope) -> BTreeSet<St
         .iter()
         .any(|run| run.info.environment.worker_settings.is_some());
 
+    // The defaults of two clients differ, and would hide the difference that matters.
+    let clients = distinct(runs.iter().filter_map(|run| run.info.spec.client()));
+    let compares_clients =
+        clients.len() > 1 && runs.iter().all(|run| has_defaults_of_client(&run.info));
+
     let mut values_by_run = Vec::new();
     for run in runs {
         let mut settings = run.clone();
         if has_older_fleet {
             // Only the leaders can be compared, since the older fleet describes nothing else.
             settings.info.environment.worker_settings = None;
-            settings.info.requests.unsigned_payload = false;
+            settings.info.environment.unsigned_payload = false;
         } else if has_fleet {
             settings.describe_store_as_a_worker();
         }
         if any_lacks_rounded_warmup {
             settings.round_warmup();
+        }
+        if compares_clients {
+            blank_defaults_of_client(&mut settings.info.spec);
         }
         settings.add_kafka_defaults_of(runs);
         // `by_name` leaves out the missing settings.
@@ -221,29 +234,17 @@ pub(crate) fn differing_settings(runs: &[Settings], scope: Scope) -> BTreeSet<St
             differing.insert(name.clone());
         }
     }
-    // The defaults of two clients differ, and would hide the difference that matters.
-    let clients = distinct(runs.iter().filter_map(|run| run.info.client()));
-    if clients.len() > 1 && runs.iter().all(|run| has_defaults_of_client(&run.info)) {
-        differing.retain(|name| !SETTINGS_OF_A_CLIENT.contains(&name.as_str()));
-    }
     differing
 }
 
-/// Whether the user has chosen none of the [`SETTINGS_OF_A_CLIENT`].
+/// Whether the user has chosen none of the settings in which clients have different defaults.
 fn has_defaults_of_client(info: &RunInfo) -> bool {
-    if info.settings.given_checkpoint_interval().is_some() {
+    if info.spec.given_checkpoint_interval().is_some() {
         return false;
     }
-    match info.client() {
-        Some(Client::S3mq) => info.requests.notifications && info.requests.hedging,
-        Some(Client::Deltalake) => {
-            let given_interval_ms = None;
-            info.polling()
-                == info
-                    .requests
-                    .poll
-                    .polling(info.settings.commit_interval, given_interval_ms)
-        }
+    match info.spec.client() {
+        Some(Client::S3mq) => info.spec.uses_notifications() && info.spec.hedges(),
+        Some(Client::Deltalake) => info.spec.poll_policy() == PollPolicy::Adaptive,
         None => true,
     }
 }
@@ -273,7 +274,7 @@ pub(crate) fn quoted_name(name: &str) -> String {
 pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
     let clients: Vec<_> = runs
         .iter()
-        .filter_map(|run| run.info.environment.kafka.as_ref())
+        .filter_map(|run| run.info.spec.kafka())
         .collect();
     let mut defaults = BTreeSet::new();
     for client in &clients {
@@ -288,18 +289,20 @@ pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
 
 /// Whether two transports were given the same work, so that their results can be compared.
 pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
-    let records = |info: &RunInfo| info.content.payload_file.as_ref().map(|file| file.records);
-    let same_messages = a.content.message.bytes() == b.content.message.bytes()
-        && records(a) == records(b)
-        && a.settings.key_count == b.settings.key_count
-        && a.content.compression_ratio == b.content.compression_ratio;
-    let same_schedule = a.settings.arrival == b.settings.arrival
-        && a.pricing.average_rate == b.pricing.average_rate;
-    let same_roles = a.settings.producers == b.settings.producers
-        && a.settings.consumers == b.settings.consumers
-        && a.settings.tables == b.settings.tables;
-    let subscriptions_of_a: BTreeSet<_> = a.settings.subscription.names().collect();
-    let subscriptions_of_b: BTreeSet<_> = b.settings.subscription.names().collect();
+    let (one, other) = (&a.spec.workload, &b.spec.workload);
+    let records = |workload: &Workload| workload.payload_file.as_ref().map(|file| file.records);
+    let same_messages = one.message.bytes() == other.message.bytes()
+        && records(one) == records(other)
+        && one.key_count == other.key_count
+        && one.key_field == other.key_field
+        && one.message.compression_ratio == other.message.compression_ratio;
+    let same_schedule =
+        one.arrival == other.arrival && a.pricing.average_rate == b.pricing.average_rate;
+    let same_roles = one.producers == other.producers
+        && one.consumers == other.consumers
+        && one.tables == other.tables;
+    let subscriptions_of_a: BTreeSet<_> = a.spec.subscription_names().iter().collect();
+    let subscriptions_of_b: BTreeSet<_> = b.spec.subscription_names().iter().collect();
 
     same_messages && same_schedule && same_roles && subscriptions_of_a == subscriptions_of_b
 }
@@ -307,8 +310,8 @@ pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::kafka::STICKY_MS;
-    use crate::model::tests::info_of;
+    use crate::spec::kafka::STICKY_MS;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn a_later_default_of_kafkas_client_is_a_difference_of_the_builds() {
@@ -317,13 +320,13 @@ mod tests {
             let kafka = serde_json::json!({ "librdkafka_version": version, "brokers": 1, "partitions": 6,
                 "replication_factor": 1, "settings": settings, "durability": "", "is_durable": false });
             let mut info = info_of("");
-            info.environment.kafka = serde_json::from_value(kafka).unwrap();
+            crate::spec::tests::put_on_kafka(&mut info, serde_json::from_value(kafka).unwrap());
             Settings::planned(&info)
         };
         let later = |more| {
             settings_of(
                 "2.17",
-                &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat(),
+                &[&crate::spec::kafka::LATER_DEFAULTS[..], &[more]].concat(),
             )
         };
         let differs = |runs: &[Settings]| Vec::from_iter(differing_settings(runs, Scope::Figures));
@@ -385,7 +388,7 @@ mod tests {
     fn a_setting_is_shown_without_the_noise_of_its_calculation() {
         for (seconds, shown) in [(0.1 + 0.2, "0.3"), (86_400.0, "86400"), (4e-7, "0.0000004")] {
             let mut info = info_of("");
-            info.settings.warmup_seconds = seconds;
+            info.spec.timing.warmup_seconds = seconds;
             assert_eq!(Settings::planned(&info).by_name()["warmup_seconds"], shown);
         }
     }
@@ -396,12 +399,11 @@ mod tests {
         info.environment.workers = Some(2);
         info.environment.store = leader.to_owned();
         info.environment.machine.cpu = leader.to_owned();
-        info.requests.unsigned_payload = workers.is_none();
-        info.environment.worker_settings =
-            workers.map(|store| crate::model::hosts::WorkerSettings {
-                machines: vec![Machine::this()],
-                stores: [store.to_owned()].into(),
-            });
+        info.environment.unsigned_payload = workers.is_none();
+        info.environment.worker_settings = workers.map(|store| crate::spec::info::WorkerSettings {
+            machines: vec![Machine::this()],
+            stores: [store.to_owned()].into(),
+        });
         Settings::planned(&info)
     }
 
@@ -430,6 +432,24 @@ mod tests {
             let differing = differing_settings(&runs, Scope::Figures);
 
             assert_eq!(Vec::from_iter(differing), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn the_same_faults_from_another_source_are_no_difference() {
+        let runs = ["--delay commit-put=30ms", "faults.toml"].map(|source| {
+            let mut info = crate::spec::tests::info_of("");
+            info.environment.store = format!("embedded, in memory, faults injected: {source}");
+            info.environment.faults = Some(crate::spec::info::FaultRules {
+                file: source.to_owned(),
+                seed: 0,
+                rules: Vec::new(),
+            });
+            Settings::planned(&info)
+        });
+
+        for scope in [Scope::Sweep, Scope::Figures] {
+            assert_eq!(differing_settings(&runs, scope), BTreeSet::new());
         }
     }
 }

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use super::run_result::mixed_setting;
 use super::settings::quoted_name;
-use crate::analysis::results::attempt::Attempt;
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::run_result::RunResult;
-use crate::files::ownership::RateFile;
-use crate::model::record::{CommandKind, Record, RunState, SweepRecord};
-use crate::model::units::Rate;
+use crate::base::units::Rate;
+use crate::results::attempt::Attempt;
+use crate::results::files::ownership::RateFile;
+use crate::results::read_error::ReadError;
+use crate::results::record::{CommandKind, Record, RunState, SweepRecord};
+use crate::results::run_result::RunResult;
 
 #[derive(Clone)]
 pub(crate) struct StoredSweep {

@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::measure::{
+use crate::base::measure::{
     CommitHistory, Latencies, LatencySummary, PercentileRow, Percentiles, Sections,
 };
-use crate::model::events::{Averaged, ReceivedInterval, SentInterval};
-use crate::model::groups::{Assignment, received_by_all};
-use crate::model::result::{BesidePause, PauseEffect};
+use crate::results::events::{Averaged, ReceivedInterval, SentInterval};
+use crate::results::groups::received_by_all;
+use crate::results::result::{BesidePause, PauseEffect};
+use crate::spec::Assignment;
 
 /// The figures of one interval of the timeline, merged over all processes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,6 +29,8 @@ pub(crate) struct TimelineRow {
     /// The same backlog, on average over the interval's time. A backlog rises and falls with each
     /// commit, so its value at one moment depends on where in a commit interval that moment lies.
     pub(crate) mean_backlog: f64,
+    /// The messages that were due at the end of the interval, and that no producer had taken yet.
+    pub(crate) overdue: u64,
     /// Latencies of the messages delivered in the interval, without the warm-up.
     pub(crate) latency: Option<LatencySummary>,
     /// The latency at each percentile that the user chose, in microseconds; empty if nothing was
@@ -62,6 +65,8 @@ pub(crate) struct Timeline {
     first_index: Option<i64>,
     /// The messages handed over in all closed intervals.
     sent: u64,
+    /// The messages that were due and not handed over at the end of the last closed interval.
+    overdue: u64,
     consumers: Vec<ConsumerProgress>,
     /// The latencies of all closed intervals.
     latencies: Latencies,
@@ -86,7 +91,9 @@ struct Interval {
     row: TimelineRow,
     /// The sum of the producers' [`Averaged::mean_messages`].
     mean_sent: f64,
+    overdue_change: i64,
     send_delays: Latencies,
+    put_times: Latencies,
     latencies: Latencies,
     pause_latencies: PauseLatencies,
     /// Whether the pausing consumer is paused or catching up; `None` if it has not reported.
@@ -172,6 +179,7 @@ impl Timeline {
             open: BTreeMap::new(),
             first_index: None,
             sent: 0,
+            overdue: 0,
             consumers: consumers
                 .map(|assignment| ConsumerProgress {
                     assignment,
@@ -196,16 +204,20 @@ impl Timeline {
         let SentInterval {
             index,
             messages,
+            overdue_change,
             send_delays,
             commit_times,
+            put_times,
             rss_bytes,
         } = sent.interval;
         let open = self.open.entry(index).or_default();
         open.has_producer_report = true;
         open.mean_sent += sent.mean_messages;
         open.row.sent += messages;
+        open.overdue_change += overdue_change;
         open.row.producer_rss_bytes = open.row.producer_rss_bytes.max(rss_bytes);
         open.send_delays.merge(&send_delays);
+        open.put_times.merge(&put_times);
         open.pause_latencies.commit_times.merge(&commit_times);
     }
 
@@ -293,6 +305,7 @@ impl Timeline {
     fn close(&mut self, interval: Interval) {
         let mean_backlog = self.mean_backlog(&interval);
         self.sent += interval.row.sent;
+        self.overdue = self.overdue.saturating_add_signed(interval.overdue_change);
         self.advance_consumers(&interval.consumer_reports);
         let was_behind = self.is_behind;
         self.is_behind = interval.is_behind.unwrap_or(was_behind);
@@ -302,7 +315,7 @@ impl Timeline {
         row.is_paused = was_behind || self.is_behind;
         self.accumulate_latencies(&interval, &row);
         self.commits
-            .add_interval(&interval.pause_latencies.commit_times);
+            .add_interval(&interval.pause_latencies.commit_times, &interval.put_times);
         self.rows.push(row);
     }
 
@@ -314,6 +327,7 @@ impl Timeline {
         TimelineRow {
             time_from_start_seconds: end_seconds,
             backlog: self.backlog(),
+            overdue: self.overdue,
             lag_us: self.largest_lag_us(),
             send_delay: interval.send_delays.summary(),
             latency: interval.latencies.summary(),
@@ -439,7 +453,7 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::Pacing;
+    use crate::base::measure::Pacing;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -455,8 +469,10 @@ mod tests {
         SentInterval {
             index,
             messages,
+            overdue_change: 0,
             send_delays: latencies(&[]),
             commit_times: latencies(&[]),
+            put_times: latencies(&[]),
             rss_bytes: 5_000,
         }
     }

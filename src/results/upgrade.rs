@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 
-use crate::analysis::results::settings::MissingFields;
-use crate::model::result::{FORMAT_FIELD, FormatError, readable_format};
-use crate::model::store::{BucketType, StoreKind, StoreTraits};
-use crate::model::variant::VariedOption;
+use crate::results::result::{FORMAT_FIELD, FormatError, readable_format};
+use crate::results::settings::MissingFields;
+use crate::spec::store::{BucketType, StoreKind, StoreTraits};
+use crate::spec::variant::VariedOption;
 
 /// Upgrades the content of a `{rate}.json` to the format that this build writes. JSON that isn't a
 /// result causes no error here, because deserialization rejects it later.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::figure::{Figure, Unit};
-use super::units::Rate;
+use crate::base::units::Rate;
 
 /// A condition for all rates, or for a single rate.
 #[derive(Clone, Debug, PartialEq)]

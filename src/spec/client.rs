@@ -4,9 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::workload::MAX_BATCH_BYTES;
-use s3mq_queue::command::{
-    DELTALAKE_CHECKPOINT_INTERVAL, DELTALAKE_MAX_BATCH_BYTES, ProducerSettings,
-};
+use s3mq_queue::command::{DELTALAKE_MAX_BATCH_BYTES, ProducerOptions};
 
 /// The code that writes and reads a Delta table.
 #[derive(
@@ -36,12 +34,13 @@ impl Client {
     /// The number of versions between two checkpoints, unless the user chooses one.
     pub(crate) fn default_checkpoint_interval(self) -> u64 {
         match self {
-            Self::S3mq => ProducerSettings::default().checkpoint_interval,
-            Self::Deltalake => DELTALAKE_CHECKPOINT_INTERVAL,
+            Self::S3mq => ProducerOptions::default().checkpoint_interval,
+            // A longer log since the checkpoint slows each of the library's commits.
+            Self::Deltalake => 100,
         }
     }
 
-    /// The size at which a batch is committed before its interval is over, in bytes.
+    /// The size to which a batch may grow while it waits for the previous commit, in bytes.
     pub(crate) fn max_batch_bytes(self) -> usize {
         match self {
             Self::S3mq => MAX_BATCH_BYTES,

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::model::amounts::{dollars, latency, measured_rate};
-use crate::model::units::{Rate, Seconds, grouped, parse_count, parse_number};
+use crate::base::amounts::{dollars, latency, measured_rate};
+use crate::base::units::{Rate, Seconds, grouped, parse_count, parse_number};
 
 /// A metric of the benchmark run at one message rate.
 #[derive(Clone, Copy, Debug, PartialEq)]

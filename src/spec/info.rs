@@ -1,30 +1,25 @@
-//! The description of a run, which its result stores and each of its roles gets.
+//! The description of a run, which its result stores.
 //!
 //! Its fields are grouped by purpose. The groups are flattened, so a file doesn't show them. A
 //! comparison of runs takes whole groups, so a field's group decides whether the field counts.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
+use super::assertion::Assertion;
 use super::client::Client;
-use super::hosts::WorkerSettings;
-use crate::model::config::{CommitInterval, FlagConflict, MessageArgs, PollPolicy};
-use crate::model::cost::{KafkaPrices, Prices};
-use crate::model::kafka::{KafkaBatches, KafkaInfo};
-use crate::model::result::{
-    Deadlines, FaultRules, PayloadFile, StepReport, StoreModel, TransportKind,
-};
-use crate::model::run::{RunSettings, Timing};
-use crate::model::store::{StoreKind, StoreTraits};
-use crate::model::units::Rate;
-use crate::model::variant::Variant;
-use crate::model::workload::RowsInfo;
-use crate::system::machine::Machine;
-use s3mq_queue::Poll;
+use crate::base::system::machine::Machine;
+use crate::base::units::{Rate, Seconds};
+use crate::spec::RunSpec;
+use crate::spec::kafka::KafkaBatches;
+use crate::spec::options::{CommitInterval, DeadlineArgs};
+use crate::spec::prices::{KafkaPrices, Prices};
+use crate::spec::store::{StoreKind, StoreTraits};
+use crate::spec::variant::Variant;
+use crate::spec::workload::{KeyProfile, KeyStats, MAX_BATCH_BYTES};
+use s3mq_queue::DataCompression;
 
 /// What all rates of a sweep have in common.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -37,15 +32,13 @@ pub(crate) struct RunInfo {
     pub(crate) environment: Environment,
     /// The deadlines of the run.
     pub(crate) deadlines: Deadlines,
-    /// The options of each rate.
     #[serde(flatten)]
-    pub(crate) settings: RunSettings,
-    #[serde(flatten)]
-    pub(crate) content: MessageContent,
+    pub(crate) spec: RunSpec,
+    /// The keys of the payload file, if `key` names their field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key_stats: Option<KeyStats>,
     #[serde(flatten)]
     pub(crate) compression: CompressionEstimates,
-    #[serde(flatten)]
-    pub(crate) requests: RequestSettings,
     #[serde(flatten)]
     pub(crate) pricing: Pricing,
     #[serde(flatten)]
@@ -71,7 +64,7 @@ pub(crate) struct RunOrigin {
     pub(crate) variant: Variant,
 }
 
-/// What the run was made on: the build, the store or cluster, and the machines.
+/// What the run was made on: the build, the store, and the machines.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Environment {
     /// How s3mq was built: `release` if it is fully optimized, `debug` if it has debug assertions,
@@ -81,10 +74,8 @@ pub(crate) struct Environment {
     pub(crate) store: String,
     /// What the store is, by its address, the options and its `Server` header.
     pub(crate) store_traits: StoreTraits,
-    /// The cluster and the client's settings, if Kafka carried the messages. The options of tables
-    /// and stores then have no meaning.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) kafka: Option<KafkaInfo>,
+    /// Whether bodies were left out of request signatures.
+    pub(crate) unsigned_payload: bool,
     /// The number of workers that ran the roles; `None` if they ran on the machine of the bench.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) workers: Option<u16>,
@@ -92,8 +83,9 @@ pub(crate) struct Environment {
     pub(crate) store_model: Option<StoreModel>,
     /// The rules by which the store injected faults; `None` if it had none.
     pub(crate) faults: Option<FaultRules>,
-    /// Deprecated: the values of `--delay`, which `faults` has as rules.
-    #[serde(default)]
+    /// The delays that the store added to requests, as text. Only older results have this field,
+    /// and those of 0.1.0 have no `faults` beside it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) delays: String,
     /// The machine of the bench. Without a fleet, the roles ran on it.
     pub(crate) machine: Machine,
@@ -102,22 +94,50 @@ pub(crate) struct Environment {
     pub(crate) worker_settings: Option<WorkerSettings>,
 }
 
-/// What the messages contain.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct MessageContent {
-    /// Size and format of the messages.
+/// A latency model with all its values, so that results can be compared and runs repeated.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct StoreModel {
+    /// The model's name.
+    pub name: String,
+    /// The seed of the model's random numbers.
+    pub seed: u64,
+    /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't
+    /// locked.
+    pub key_lock_ms: u16,
+    /// Whether the store offers notifications.
+    pub notifications: bool,
+    /// By operation: percentiles in milliseconds, and the speeds of bodies.
+    pub operations: BTreeMap<String, BTreeMap<String, f64>>,
+}
+
+/// A fault file with all its rules, so that results can be compared and runs repeated.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct FaultRules {
+    /// The file's path, as it was given.
+    pub file: String,
+    /// The seed of the rules' random numbers.
+    pub seed: u64,
+    /// The rules, as written in the file.
+    pub rules: Vec<serde_json::Value>,
+}
+
+/// The deadlines of a run, in seconds.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Deadlines {
+    /// Timeouts of requests, and of an outage of the store.
     #[serde(flatten)]
-    pub(crate) message: MessageArgs,
-    /// The factor by which compression shrinks the generated messages; `None` if `payload` alone
-    /// decides that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) compression_ratio: Option<f64>,
-    /// The file with the messages; `None` if s3mq generated them.
-    pub(crate) payload_file: Option<PayloadFile>,
-    /// The table that held the payload file's records as rows; `None` if they were bytes, as on
-    /// Kafka. `message_bytes` is the size of their JSON.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) rows: Option<RowsInfo>,
+    pub requests: DeadlineArgs,
+    /// How long consumers may take to catch up once the producers are done.
+    pub drain_timeout_seconds: Seconds,
+}
+
+/// The settings that a fleet's workers bring along. Each different value is listed once.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct WorkerSettings {
+    /// The workers' machines.
+    pub(crate) machines: Vec<Machine>,
+    /// The addresses at which the workers reach the store or Kafka, in words.
+    pub(crate) stores: BTreeSet<String>,
 }
 
 /// How well the messages compress, which follows from their content.
@@ -135,22 +155,6 @@ pub(crate) struct CompressionEstimates {
     /// `compression_ratio` is set, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_batches: Option<KafkaBatches>,
-}
-
-/// How the roles made their requests to the store.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct RequestSettings {
-    /// How the consumer polled.
-    pub(crate) poll: PollPolicy,
-    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
-    /// one.
-    pub(crate) poll_interval_ms: f64,
-    /// Whether the roles were allowed to use notifications of the store.
-    pub(crate) notifications: bool,
-    /// Whether slow requests were hedged.
-    pub(crate) hedging: bool,
-    /// Whether bodies were left out of request signatures.
-    pub(crate) unsigned_payload: bool,
 }
 
 /// What the run is billed at.
@@ -187,6 +191,12 @@ pub(crate) struct PriceBasis {
     /// Whether `kafka_prices` describes the user's own cluster, from a `[kafka]` section.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) kafka_prices_given: bool,
+    /// The partitions that the user gave for the estimate of Kafka's cost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kafka_partitions: Option<u16>,
+    /// The `linger.ms` that the user gave for that estimate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kafka_linger_ms: Option<f64>,
 }
 
 /// What the run is judged by.
@@ -197,6 +207,21 @@ pub(crate) struct Goals {
     /// The conditions of `objective` that `--assert` gave. Every variant must meet them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) asserted: Vec<String>,
+}
+
+impl Goals {
+    pub(crate) fn conditions(&self) -> Vec<Assertion> {
+        parse_conditions(&self.objective)
+    }
+
+    pub(crate) fn asserted_conditions(&self) -> Vec<Assertion> {
+        parse_conditions(&self.asserted)
+    }
+}
+
+/// Parses stored conditions. Reading a record has already checked them.
+fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
+    texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
 /// The command that made a result. A bench with `--resume` continues the invocation whose rates it
@@ -220,65 +245,6 @@ pub(crate) struct Invocation {
 }
 
 impl RunInfo {
-    /// These settings with another timing, and with the defaults that follow from that timing.
-    pub(crate) fn with_timing(
-        &self,
-        timing: Timing,
-        given_poll_interval_ms: Option<u64>,
-    ) -> Result<Self, FlagConflict> {
-        let mut info = self.clone();
-        info.settings = info.settings.resolve(timing, self.transport())?;
-        let poll = info
-            .requests
-            .poll
-            .polling(info.settings.commit_interval, given_poll_interval_ms);
-        info.requests.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
-        Ok(info)
-    }
-
-    pub(crate) fn transport(&self) -> TransportKind {
-        if self.environment.kafka.is_some() {
-            TransportKind::Kafka
-        } else {
-            TransportKind::Delta
-        }
-    }
-
-    /// The client of the tables; `None` for Kafka, which has no tables.
-    pub(crate) fn client(&self) -> Option<Client> {
-        match self.transport() {
-            TransportKind::Delta => Some(self.settings.client),
-            TransportKind::Kafka => None,
-        }
-    }
-
-    /// The description as a result stores it, in which Kafka's client is null.
-    pub(crate) fn to_json(&self) -> Value {
-        let mut json = json!(self);
-        json["client"] = json!(self.client());
-        json
-    }
-
-    pub(crate) fn polls_at_fixed_times(&self) -> bool {
-        self.requests.poll == PollPolicy::Fixed
-    }
-
-    /// How the consumers poll.
-    pub(crate) fn polling(&self) -> Poll {
-        // The flag takes whole milliseconds, so an interval with a fraction must be the default.
-        let ms = self.requests.poll_interval_ms.round();
-        let is_whole = (self.requests.poll_interval_ms - ms).abs() < 1e-3;
-        let given_ms = is_whole.then_some(ms as u64);
-        self.requests
-            .poll
-            .polling(self.settings.commit_interval, given_ms)
-    }
-
-    /// The time between two polls of a consumer while no messages are sent.
-    pub(crate) fn idle_pause(&self) -> Duration {
-        self.polling().longest_pause()
-    }
-
     /// Why the figures don't describe the real store: a latency model, or injected faults.
     pub(crate) fn injected(&self) -> Vec<String> {
         let mut reasons = Vec::new();
@@ -291,51 +257,60 @@ impl RunInfo {
         reasons
     }
 
-    /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per
-    /// second.
-    pub(crate) fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
-        step.producer
-            .achieved_rate
-            .map(|rate| rate * self.sent_message_bytes(step) / 1e6)
-    }
-
     /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that
     /// is longer than the commit interval. Full files are committed before the interval is over, if
     /// the store is fast enough.
     pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
-        let CommitInterval::Ms(interval_ms) = self.settings.commit_interval else {
+        let CommitInterval::Ms(interval_ms) = self.spec.commit_interval() else {
             return None;
         };
-        let bytes_per_second =
-            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.settings.producers);
-        let ms = self.settings.client.max_batch_bytes() as f64 / bytes_per_second * 1e3;
+        let bytes_per_second = rate.per_second() * self.mean_bytes_in_batch()
+            / f64::from(self.spec.workload.producers);
+        let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
+    }
+
+    /// The client's name, with the version of the library if that is the client; `None` for Kafka.
+    pub(crate) fn client_with_version(&self) -> Option<String> {
+        let client = self.spec.client()?;
+        Some(match client {
+            Client::S3mq => client.to_string(),
+            Client::Deltalake => format!("{client} {}", self.origin.deltalake_version),
+        })
+    }
+
+    /// Whether the client compresses the messages.
+    pub(crate) fn is_compressed(&self) -> bool {
+        match self.spec.kafka() {
+            Some(kafka) => kafka.codec().is_some(),
+            None => self.spec.producer_args().data_compression != DataCompression::None,
+        }
+    }
+
+    /// `None` if messages have no keys.
+    pub(crate) fn key_profile(&self) -> Option<KeyProfile> {
+        match &self.key_stats {
+            Some(stats) => Some(KeyProfile::OfRecords(stats.clone())),
+            None => self.spec.drawn_keys().map(KeyProfile::Drawn),
+        }
     }
 
     /// Mean size of a message's key, in bytes.
     pub(crate) fn mean_key_bytes(&self) -> f64 {
-        self.settings.keys().map_or(0.0, |keys| keys.mean_bytes())
+        self.key_profile().map_or(0.0, |keys| keys.mean_bytes())
     }
 
     /// How many bytes an average message counts towards a full data file.
     pub(crate) fn mean_bytes_in_batch(&self) -> f64 {
-        match &self.content.rows {
+        match self.spec.rows() {
             Some(rows) => rows.mean_bytes,
             None => self.mean_message_bytes(),
         }
     }
 
-    /// Like [`Self::mean_message_bytes`], for the messages that a run has sent.
-    pub(crate) fn sent_message_bytes(&self, step: &StepReport) -> f64 {
-        if self.content.payload_file.is_none() {
-            return self.mean_message_bytes();
-        }
-        self.mean_message_bytes() * step.size_factor(self.expected_data_bytes())
-    }
-
     /// What an average message adds to a producer's `data_bytes`.
     pub(crate) fn expected_data_bytes(&self) -> f64 {
-        match &self.content.rows {
+        match self.spec.rows() {
             // A row includes its key. The rows were measured with keys of one digit.
             Some(rows) => rows.mean_bytes + (self.mean_key_bytes() - 1.0).max(0.0),
             None => self.mean_message_bytes(),
@@ -344,9 +319,9 @@ impl RunInfo {
 
     /// Mean size of a message without its key, in bytes. For a row, this is the size of its JSON.
     pub(crate) fn mean_message_bytes(&self) -> f64 {
-        match &self.content.payload_file {
+        match &self.spec.workload.payload_file {
             Some(file) => file.mean_bytes,
-            None => self.content.message.bytes() as f64,
+            None => self.spec.workload.message.bytes() as f64,
         }
     }
 }

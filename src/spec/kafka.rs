@@ -8,9 +8,9 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::cause::Cause;
-use super::config::CommitInterval;
-use crate::model::units::count;
+use super::options::CommitInterval;
+use crate::base::exit::Failure;
+use crate::base::units::count;
 
 /// Which cluster is used, and how.
 #[derive(Clone, Debug, Default, Args)]
@@ -37,7 +37,8 @@ pub(crate) struct KafkaArgs {
     pub(crate) kafka_replication_factor: Option<u16>,
 
     /// A property of librdkafka, such as linger.ms=0; may be repeated, and overrides
-    /// --kafka-properties
+    /// --kafka-properties. If Kafka doesn't run, only linger.ms counts, for the estimate of its
+    /// cost
     #[arg(long, value_name = "KEY=VALUE", hide_env_values = true)]
     pub(crate) kafka_config: Vec<Property>,
 
@@ -49,10 +50,44 @@ pub(crate) struct KafkaArgs {
 impl KafkaArgs {
     /// The partitions of a topic that a bench creates for a group with this many `members`.
     pub(crate) fn partitions(&self, members: u16) -> u16 {
-        const DEFAULT_PARTITIONS: u16 = 6;
-        self.kafka_partitions
-            .unwrap_or(DEFAULT_PARTITIONS.max(members))
+        self.kafka_partitions.unwrap_or(default_partitions(members))
     }
+
+    /// Whether `--kafka-config` has a property that matters only if Kafka runs.
+    pub(crate) fn has_more_than_linger(&self) -> bool {
+        let mut properties = self.kafka_config.iter().map(Property::split);
+        properties.any(|property| property.is_none_or(|(key, _)| !LINGER_NAMES.contains(&key)))
+    }
+
+    /// The `linger.ms` that `--kafka-config` gives, under any of its names. The estimate of Kafka's
+    /// cost needs it even in a build without librdkafka.
+    pub(crate) fn linger_ms(&self) -> Result<Option<f64>, Failure> {
+        let properties = self.kafka_config.iter().filter_map(Property::split);
+        let mut lingers = properties.filter(|(key, _)| LINGER_NAMES.contains(key));
+        let Some((key, value)) = lingers.next_back() else {
+            return Ok(None);
+        };
+        let number = value.trim_end_matches(['m', 's', 'M', 'S']);
+        let unit = &value[number.len()..];
+        match number.trim().parse() {
+            Ok(0.0) => Ok(Some(0.0)),
+            Ok(ms @ 0.0..=MAX_LINGER_MS) if unit.is_empty() || unit.eq_ignore_ascii_case("ms") => {
+                Ok(Some(ms))
+            }
+            _ => Err(Failure::usage(format!(
+                "--kafka-config: {key}: give a number of milliseconds, up to {MAX_LINGER_MS}"
+            ))),
+        }
+    }
+}
+
+const LINGER_NAMES: [&str; 2] = ["linger.ms", "queue.buffering.max.ms"];
+/// The highest `linger.ms` that librdkafka takes.
+const MAX_LINGER_MS: f64 = 900_000.0;
+
+/// The partitions of a topic for a group with this many `members`, unless the user chooses them.
+pub(crate) fn default_partitions(members: u16) -> u16 {
+    members.max(6)
 }
 
 /// A client property, as `KEY=VALUE`. clap doesn't validate it, because clap's error would print
@@ -225,8 +260,8 @@ fn is_later_default(key: &str, value: &str) -> bool {
 }
 
 /// The Kafka side of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct KafkaInfo {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct KafkaInfo {
     /// The version of the client.
     pub librdkafka_version: String,
     /// Brokers in the cluster.
@@ -245,6 +280,12 @@ pub struct KafkaInfo {
 }
 
 impl KafkaInfo {
+    /// The compression codec of the client; `None` if compression is off.
+    pub(crate) fn codec(&self) -> Option<&String> {
+        let codec = self.settings.get("compression.type");
+        codec.filter(|codec| !codec.eq_ignore_ascii_case("none"))
+    }
+
     /// The default settings that `newer` records, and that are missing from `self` only because
     /// `self` was written by an older build.
     pub(crate) fn lacking_defaults_of(&self, newer: &Self) -> BTreeMap<String, String> {
@@ -285,72 +326,6 @@ pub(crate) struct BatchSample {
     pub(crate) messages: u64,
     /// The bytes that the client sends for a compressed batch, with those of its request.
     pub(crate) bytes: u64,
-}
-
-/// What slowed a role down, other than the speed of Kafka.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct KafkaLimits {
-    /// How long the client kept messages beyond `linger.ms`, in milliseconds: the usual p99 of its
-    /// slowest connection. 0 if that is little beside the round trip.
-    pub(crate) held_back_ms: u64,
-    /// The longest pause that a quota of the cluster imposed, in milliseconds.
-    pub(crate) throttled_ms: u64,
-    /// The largest sum of such pauses that followed each other on one connection, in milliseconds.
-    #[serde(default)]
-    pub(crate) throttled_total_ms: u64,
-}
-
-impl KafkaLimits {
-    pub(crate) fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    /// The limits of two clients together.
-    pub(crate) fn merge(self, other: Self) -> Self {
-        Self {
-            held_back_ms: self.held_back_ms.max(other.held_back_ms),
-            throttled_ms: self.throttled_ms.max(other.throttled_ms),
-            throttled_total_ms: self.throttled_total_ms.max(other.throttled_total_ms),
-        }
-    }
-
-    /// The most that these limits can have added to a latency. `held_back_ms` is doubled, because
-    /// the client may hold a message longer than usual. A quota's pauses add up, so their total is
-    /// used.
-    pub(crate) fn max_added_us(&self) -> u64 {
-        1_000 * (2 * self.held_back_ms + self.throttled_total_ms)
-    }
-
-    /// Whether these limits can explain why a run of `seconds` wasn't sustained.
-    pub(crate) fn may_bound_the_rate(&self, seconds: f64) -> bool {
-        let throttled_seconds = self.throttled_total_ms as f64 / 1e3;
-        self.held_back_ms > 0 || throttled_seconds > seconds / 100.0
-    }
-
-    pub(crate) fn client_limit(&self) -> Option<Cause> {
-        let held_back_ms = self.held_back_ms;
-        (held_back_ms > 0).then_some(Cause::KafkaClient { held_back_ms })
-    }
-
-    /// Both limits, in words.
-    pub(crate) fn in_words(&self) -> Option<String> {
-        match (self.client_limit(), self.quota()) {
-            (Some(client), Some(quota)) => Some(format!("{client}, and {quota}")),
-            (Some(client), None) => Some(client.to_string()),
-            (None, quota) => quota,
-        }
-    }
-
-    /// The quota, in words.
-    pub(crate) fn quota(&self) -> Option<String> {
-        if self.throttled_ms == 0 {
-            return None;
-        }
-        Some(format!(
-            "a quota throttled s3mq for up to {} ms at a time; raise it to measure the cluster",
-            self.throttled_ms
-        ))
-    }
 }
 
 #[cfg(test)]

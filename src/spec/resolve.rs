@@ -3,23 +3,23 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::RunSettings;
-use crate::model::client::Client;
-use crate::model::config::{CommitInterval, FlagConflict, MAX_PROCESSES};
-use crate::model::result::TransportKind;
-use crate::model::units::Seconds;
+use super::RunSpec;
+use crate::base::units::Seconds;
+use crate::spec::options::{CommitInterval, FlagConflict, MAX_PROCESSES};
+use s3mq_queue::command::group_commit_pays;
 
 /// The settings that `capacity` and `tune` change from run to run. `None` asks for the default,
 /// which depends on the other settings.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Timing {
+pub(crate) struct GivenTiming {
     pub(crate) duration: Seconds,
     pub(crate) warmup_seconds: Option<f64>,
     pub(crate) commit_interval: CommitInterval,
     pub(crate) group_commit: Option<bool>,
+    pub(crate) poll_interval_ms: Option<u64>,
 }
 
-impl Timing {
+impl GivenTiming {
     /// Sets the duration of runs that may end early to their upper bound, `max`. The default
     /// warm-up is capped at 3 s, since such a run may turn out short.
     pub(crate) fn limit_duration(&mut self, max: Seconds) {
@@ -30,51 +30,27 @@ impl Timing {
     }
 }
 
-impl RunSettings {
-    /// Applies `timing`, resets the settings that `transport` doesn't have, and checks the result.
-    pub(crate) fn resolve(
-        mut self,
-        timing: Timing,
-        transport: TransportKind,
-    ) -> Result<Self, FlagConflict> {
-        let has_tables = transport == TransportKind::Delta;
-        if !has_tables {
-            self.reset_table_settings();
-        }
-
+impl RunSpec {
+    /// Applies `timing` with the defaults that follow from it, and checks the result.
+    pub(crate) fn resolve(mut self, timing: GivenTiming) -> Result<Self, FlagConflict> {
         self.check_processes(MAX_PROCESSES)?;
-        self.subscription.check(self.consumers)?;
-        if self.has_subscription() && self.consumer_pause.is_some() {
-            return Err(FlagConflict::PauseWithSubscription);
+        if let Some(subscription) = self.subscription() {
+            subscription.check(self.workload.consumers)?;
+            if self.workload.consumer_pause.is_some() {
+                return Err(FlagConflict::PauseWithSubscription);
+            }
         }
-
-        if has_tables {
-            self.resolve_commits(timing)?;
-        }
+        self.resolve_commits(timing)?;
         self.resolve_measured_window(timing)?;
         self.check_consumer_pause()?;
         Ok(self)
     }
 
-    /// Resets the settings that only Delta tables have.
-    fn reset_table_settings(&mut self) {
-        self.client = Client::default();
-        // There is no commit interval, because Kafka's client alone makes the batches.
-        self.commit_interval = CommitInterval::Auto;
-        self.has_group_commit = false;
-        self.checkpoint_interval = 0;
-        self.names_default_checkpoint_interval = false;
-        self.preload_versions = 0;
-        self.retention = None;
-        self.subscription = self.subscription.as_group();
-        self.consumer_args = self.consumer_args.for_kafka();
-    }
-
     /// Checks that the producers can be divided among the tables, and that there aren't too many
     /// processes.
     pub(crate) fn check_processes(&self, max_processes: u32) -> Result<(), FlagConflict> {
-        let producers = self.producers;
-        let tables = self.tables;
+        let producers = self.workload.producers;
+        let tables = self.workload.tables;
         if !producers.is_multiple_of(tables) {
             return Err(FlagConflict::UnevenProducers { producers, tables });
         }
@@ -84,8 +60,8 @@ impl RunSettings {
         if processes > max_processes.into() {
             return Err(FlagConflict::TooManyProcesses {
                 producers,
-                consumers: self.consumers,
-                subscriptions: self.subscription.names().count(),
+                consumers: self.workload.consumers,
+                subscriptions: self.subscription_names().len(),
                 tables,
                 processes,
             });
@@ -93,24 +69,38 @@ impl RunSettings {
         Ok(())
     }
 
-    /// Sets the commit interval, and turns group commit on or off.
-    fn resolve_commits(&mut self, timing: Timing) -> Result<(), FlagConflict> {
-        self.commit_interval = timing.commit_interval;
-        let producers_per_table = self.producers / self.tables;
-        if producers_per_table > 1 && self.commit_interval == CommitInterval::Auto {
-            return Err(FlagConflict::SharedTableWithAuto);
+    /// Sets a table's commit interval and poll interval, and turns group commit on or off.
+    fn resolve_commits(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
+        let interval = timing.commit_interval;
+        let producers_per_table = self.workload.producers / self.workload.tables;
+        if let Some(table) = self.table_mut() {
+            if producers_per_table > 1 && interval == CommitInterval::Auto {
+                return Err(FlagConflict::SharedTableWithAuto);
+            }
+            table.commit_interval = interval;
+            table.set_poll_interval(timing.poll_interval_ms);
         }
-
-        let pays = group_commit_pays(producers_per_table, self.commit_interval.as_duration());
-        self.has_group_commit = self.client == Client::S3mq && timing.group_commit.unwrap_or(pays);
-        if self.has_group_commit {
-            self.commit_interval.check_group_commit()?;
+        let pays = self.group_commit_pays();
+        if let Some(queue) = self.queue_mut() {
+            queue.has_group_commit = timing.group_commit.unwrap_or(pays);
+            if queue.has_group_commit {
+                interval.check_group_commit()?;
+            }
         }
         Ok(())
     }
 
+    /// Whether these producers use group commit unless they are told not to.
+    pub(crate) fn group_commit_pays(&self) -> bool {
+        let producers_per_table = self.workload.producers / self.workload.tables;
+        group_commit_pays(
+            producers_per_table.into(),
+            self.commit_interval().as_duration(),
+        )
+    }
+
     /// Sets the duration, the warm-up and the measured time.
-    fn resolve_measured_window(&mut self, timing: Timing) -> Result<(), FlagConflict> {
+    fn resolve_measured_window(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
         let duration_seconds = timing.duration.as_f64();
         let default_warmup = (duration_seconds / 10.0).min(30.0);
         let warmup_seconds = timing.warmup_seconds.unwrap_or(default_warmup);
@@ -121,49 +111,34 @@ impl RunSettings {
             });
         }
 
-        let commit_interval = self.commit_interval.as_duration();
+        let commit_interval = self.commit_interval().as_duration();
         let window = measured_window(warmup_seconds, duration_seconds, commit_interval);
-        self.duration = timing.duration;
-        self.warmup_seconds = window.start;
-        self.measured_seconds = window.end - window.start;
+        self.timing.duration = timing.duration;
+        self.timing.warmup_seconds = window.start;
+        self.timing.measured_seconds = window.end - window.start;
         Ok(())
     }
 
     /// Checks that a consumer has time to catch up after its pause, and that retention doesn't
     /// expire its messages during the pause.
     fn check_consumer_pause(&self) -> Result<(), FlagConflict> {
-        let Some(pause) = self.consumer_pause else {
+        let Some(pause) = self.workload.consumer_pause else {
             return Ok(());
         };
-        let max_seconds = self.measured_seconds / 3.0;
+        let max_seconds = self.timing.measured_seconds / 3.0;
         if pause.as_f64() > max_seconds {
             return Err(FlagConflict::PauseTooLong {
                 pause,
                 max_seconds,
-                duration_seconds: self.duration.as_f64(),
+                duration_seconds: self.timing.duration.as_f64(),
             });
         }
-        if let Some(retention) = self.retention
+        if let Some(retention) = self.retention()
             && retention.as_f64() <= pause.as_f64()
         {
             return Err(FlagConflict::PauseOutlastsRetention(pause));
         }
         Ok(())
-    }
-}
-
-/// Whether group commit is worthwhile for this many producers on one table.
-///
-/// With P producers, group commit costs P + 2 PUTs and LISTs per interval instead of 2 P, which is
-/// a quarter less for four producers. The drawback is that each producer waits for the slowest one.
-/// Two or three producers therefore gain only if the time between their separate commits would be
-/// shorter than a slow conditional PUT on S3.
-fn group_commit_pays(producers: u16, commit_interval: Duration) -> bool {
-    const SLOW_PUT: Duration = Duration::from_millis(100);
-    match producers {
-        0 | 1 => false,
-        2 | 3 => commit_interval / u32::from(producers) < SLOW_PUT,
-        _ => true,
     }
 }
 

@@ -25,6 +25,21 @@ pub(crate) enum StoreKind {
 }
 
 impl StoreKind {
+    /// The name of the built-in store model that simulates this store, if there is one.
+    pub(crate) fn model(self) -> Option<&'static str> {
+        match self {
+            Self::Aws => Some("s3-standard"),
+            Self::Express => Some("s3-express"),
+            _ => None,
+        }
+    }
+
+    /// The store that the model with this `name` simulates.
+    pub(crate) fn of_model(name: &str) -> Option<Self> {
+        let mut stores = [Self::Aws, Self::Express].into_iter();
+        stores.find(|store| store.model() == Some(name))
+    }
+
     pub(crate) fn is_aws(self) -> bool {
         matches!(self, Self::Aws | Self::Express)
     }

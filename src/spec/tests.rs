@@ -3,52 +3,35 @@
 
 use clap::Parser;
 
-use super::config::{CompressibilityArgs, MessageArgs, PollArgs, defaults};
-use super::cost::Prices;
-use super::info::{Environment, MessageContent, Pricing, RequestSettings, RunInfo};
-use super::record::Record;
-use super::result::{Deadlines, ResultFile};
-use super::run::RunSettings;
-use super::units::Seconds;
+use super::info::{Deadlines, Environment, Pricing, RunInfo};
+use super::kafka::KafkaInfo;
+use super::options::defaults;
+use super::prices::Prices;
 use super::workload::{KeyColumn, RowTable, RowsInfo};
-use crate::cli::RunFlags;
-use crate::compat::config::RunArgs;
-use crate::system::machine::Machine;
+use super::{KafkaSpec, Target};
+use crate::base::system::machine::Machine;
+use crate::base::units::Seconds;
+use crate::cli::SetupArgs;
+use crate::results::record::Record;
+use crate::results::result::ResultFile;
 
 /// The description of a run with these options.
 pub(crate) fn info_of(flags: &str) -> RunInfo {
     #[derive(Parser)]
     struct Flags {
         #[command(flatten)]
-        run: RunFlags,
-        #[command(flatten)]
-        message: MessageArgs,
-        #[command(flatten)]
-        compressibility: CompressibilityArgs,
-        /// Declared only because other options conflict with it.
-        #[arg(long)]
-        #[allow(dead_code)]
-        payload_file: Option<String>,
-        #[command(flatten)]
-        poll: PollArgs,
+        setup: SetupArgs,
     }
-    let Flags {
-        run,
-        message,
-        compressibility,
-        poll,
-        ..
-    } = Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
-    let run = run.resolve(Default::default()).unwrap();
-    let polling = poll.resolve(run.commit_interval).unwrap();
+    let Flags { setup } = Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
     RunInfo {
         origin: Default::default(),
+        key_stats: None,
         tags: Default::default(),
         environment: Environment {
             build_profile: String::new(),
             store: String::new(),
             store_traits: Default::default(),
-            kafka: None,
+            unsigned_payload: true,
             workers: None,
             store_model: None,
             faults: None,
@@ -60,21 +43,8 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
             requests: defaults(),
             drain_timeout_seconds: Seconds::whole(60),
         },
-        settings: run,
-        content: MessageContent {
-            message,
-            compression_ratio: compressibility.compression_ratio,
-            payload_file: None,
-            rows: None,
-        },
+        spec: setup.spec(Default::default()).unwrap(),
         compression: Default::default(),
-        requests: RequestSettings {
-            poll_interval_ms: polling.interval().as_secs_f64() * 1e3,
-            notifications: poll.uses_notifications(),
-            poll: poll.policy(),
-            hedging: true,
-            unsigned_payload: true,
-        },
         pricing: Pricing {
             prices: Prices::named("s3-standard").unwrap().unwrap(),
             average_rate: None,
@@ -83,6 +53,12 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         price_basis: Default::default(),
         goals: Default::default(),
     }
+}
+
+/// Makes `info` describe a run on this Kafka cluster.
+pub(crate) fn put_on_kafka(info: &mut RunInfo, cluster: KafkaInfo) {
+    let groups = info.spec.subscription_names().to_vec();
+    info.spec.target = Target::Kafka(KafkaSpec { groups, cluster });
 }
 
 /// Rows with one column of the type `long`, which has this name.
@@ -120,24 +96,8 @@ fn consumers_poll_at_the_given_interval_or_a_tenth_of_the_commit_interval() {
         ("--poll-interval-ms 7", 7_000),
         ("--autocommit-duration-ms 15", 1_500),
     ] {
-        let polling = info_of(&format!("--poll fixed {flags}")).polling();
+        let polling = info_of(&format!("--poll fixed {flags}")).spec.polling();
         assert_eq!(polling.interval().as_micros(), interval_us);
-    }
-}
-
-#[test]
-fn settings_are_stored_under_the_names_of_the_released_flags() {
-    let flags: RunArgs = defaults();
-    let mut stored = serde_json::to_value(&flags).unwrap();
-    let settings: RunSettings = serde_json::from_value(stored.clone()).unwrap();
-
-    // The flags have null for these two, because they weren't given.
-    stored["group_commit"] = false.into();
-    stored["warmup_seconds"] = 0.0.into();
-
-    let written = serde_json::to_value(settings).unwrap();
-    for (name, value) in stored.as_object().unwrap() {
-        assert_eq!(written.get(name), Some(value), "{name}");
     }
 }
 

@@ -6,10 +6,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::TransportKind;
 use super::client::Client;
-use super::config::CommitInterval;
-use super::result::TransportKind;
-use super::units::{Seconds, parse_bytes, parse_count, parse_ms, parse_number};
+use super::options::CommitInterval;
+use crate::base::units::{Seconds, parse_bytes, parse_count, parse_ms, parse_number};
 
 pub(crate) const CLIENT: &str = "client";
 pub(crate) const COMMIT_INTERVAL: &str = "commit-interval";
@@ -154,11 +154,11 @@ impl Variant {
     }
 
     /// The options that make this variant a workload of its own. Variants with the same workload
-    /// are alternatives: the user may choose any of them. Two clients are no alternatives, so each
-    /// has to meet the objective.
+    /// are alternatives: the user may choose any of them.
     pub(crate) fn workload(&self) -> Self {
         self.without(COMMIT_INTERVAL)
             .without(GROUP_COMMIT)
+            .without(CLIENT)
             .without(TRANSPORT)
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::{Exit, Failure};
+use crate::base::exit::{Exit, Failure};
 
 pub(crate) use receive::{ReceiveOptions, receive};
 pub(crate) use send::{SendOptions, send};

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::measure::Follows;
-use crate::model::events::{Ended, ProducerEpoch};
+use crate::base::measure::Follows;
+use crate::results::events::{Ended, ProducerEpoch};
 
 #[derive(Clone, Default)]
 pub(crate) struct Memory {
@@ -27,12 +27,12 @@ pub(crate) struct Memory {
 
 #[async_trait]
 impl Transport for Memory {
-    async fn check(&self, _: &RunSettings, _: &[Rate]) -> Result<(), Failure> {
+    async fn check(&self, _: &RunSpec, _: &[Rate]) -> Result<(), Failure> {
         Ok(())
     }
 
-    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure> {
-        let names: Vec<_> = (1..=run.tables)
+    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
+        let names: Vec<_> = (1..=spec.workload.tables)
             .map(|table| format!("{rate}/{table}"))
             .collect();
         let mut topics = self.topics.lock().unwrap();
@@ -48,12 +48,12 @@ impl Transport for Memory {
         Ok(names)
     }
 
-    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure> {
-        self.abandon(run, rate).await;
+    async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure> {
+        self.abandon(spec, rate).await;
         Ok(())
     }
 
-    async fn abandon(&self, _: &RunSettings, rate: Rate) {
+    async fn abandon(&self, _: &RunSpec, rate: Rate) {
         self.topics
             .lock()
             .unwrap()
@@ -117,8 +117,7 @@ impl Topic for Log {
 
     async fn receiver(
         &self,
-        settings: &ReceiverSettings,
-        _: &Anchor,
+        settings: &ConsumerSettings,
         _: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {

@@ -6,6 +6,7 @@ pub(crate) mod delta;
 pub(crate) mod kafka;
 #[cfg(test)]
 pub(crate) mod memory;
+pub(crate) mod profile;
 mod receiver;
 mod sender;
 
@@ -15,19 +16,18 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::Failure;
-use crate::model::bandwidth::Transfers;
-use crate::model::config::Cleanup;
-use crate::model::cost::Load;
-use crate::model::cost::bill::RoleLoads;
-use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
-use crate::model::info::RunInfo;
-use crate::model::kafka::KafkaLimits;
-use crate::model::result::FaultCount;
-use crate::model::run::RunSettings;
-use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::model::units::Rate;
-use s3mq_clock::Anchor;
+use crate::base::exit::Failure;
+use crate::base::units::Rate;
+use crate::results::bandwidth::Transfers;
+use crate::results::cost::Load;
+use crate::results::cost::bill::RoleLoads;
+use crate::results::events::{Event, Requests, StoreClock, StoreStalls};
+use crate::results::kafka_limits::KafkaLimits;
+use crate::results::result::FaultCount;
+use crate::spec::RunSpec;
+use crate::spec::info::RunInfo;
+use crate::spec::options::Cleanup;
+use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 
 pub(crate) use receiver::{
     Closed, Delivery, Head, Lost, Received, Receiver, Seen, StreamRange, Until,
@@ -35,7 +35,7 @@ pub(crate) use receiver::{
 pub(crate) use s3mq_queue::command::Batcher;
 // All transports use these types from the Delta queue, which are plain buffers and counters. With
 // separate types, the Delta transport would have to copy each batch.
-pub(crate) use s3mq_queue::{Appended, Batch, Cadence, EndOfStream, Stamps};
+pub(crate) use s3mq_queue::command::{Appended, Batch, Cadence, EndOfStream, Stamps};
 pub(crate) use sender::{Acknowledged, Sender, Sent};
 
 /// Creates and removes the topics or tables that a sweep runs on.
@@ -43,7 +43,7 @@ pub(crate) use sender::{Acknowledged, Sender, Sent};
 pub(crate) trait Transport: Send + Sync {
     /// Checks that a sweep of `rates` won't harm anyone else's data, and locks other benches out
     /// until [`release`](Self::release).
-    async fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure>;
+    async fn check(&self, spec: &RunSpec, rates: &[Rate]) -> Result<(), Failure>;
 
     /// Checks for problems that would otherwise only show once the roles run: missing permissions,
     /// and messages that are too large.
@@ -58,14 +58,14 @@ pub(crate) trait Transport: Send + Sync {
 
     /// Prepares the topics for the run at `rate`, and returns their names. Consumers will see no
     /// messages of an earlier run in them.
-    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure>;
+    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure>;
 
     /// Deletes the data of the run at `rate`, after that run has finished.
-    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure>;
+    async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure>;
 
     /// Deletes the data of a failed run, as far as that is possible within a few seconds, and warns
     /// about the rest.
-    async fn abandon(&self, run: &RunSettings, rate: Rate);
+    async fn abandon(&self, spec: &RunSpec, rate: Rate);
 
     /// Releases the lock that [`check`](Self::check) acquired.
     async fn release(self: Box<Self>) {}
@@ -99,8 +99,7 @@ pub(crate) trait Topic: Send + Sync {
     /// Connects, and reports [`Event::Ready`] as soon as producers may start.
     async fn receiver(
         &self,
-        settings: &ReceiverSettings,
-        anchor: &Anchor,
+        settings: &ConsumerSettings,
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure>;

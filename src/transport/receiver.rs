@@ -8,8 +8,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::{EndOfStream, Health, Stamps, Traffic};
-use crate::measure::Follows;
-use crate::model::events::{Discovery, Ended, ProducerEpoch, SubscriptionSummary};
+use crate::base::measure::Follows;
+use crate::base::units::grouped;
+use crate::console::terminal::eprint_wrapped;
+use crate::results::events::{Discovery, Ended, ProducerEpoch, SubscriptionSummary};
 
 /// Delivers the messages of a topic. The default methods suit a receiver without a subscription,
 /// which gets all messages and doesn't save its position.
@@ -204,7 +206,7 @@ pub(crate) struct Head<'a> {
 }
 
 /// The statistics that a receiver returns when it is closed.
-/// [`ConsumerSummary`](crate::model::events::ConsumerSummary) documents the fields.
+/// [`ConsumerSummary`](crate::results::events::ConsumerSummary) documents the fields.
 #[derive(Default)]
 pub(crate) struct Closed {
     /// End-of-stream markers that were still undelivered when the receiver closed.
@@ -214,4 +216,18 @@ pub(crate) struct Closed {
     pub(crate) discovery: Option<Discovery>,
     pub(crate) subscription: Option<SubscriptionSummary>,
     pub(crate) traffic: Traffic,
+}
+
+/// Tells the user that the streams of this many earlier `producers` are left out, if there are any.
+pub(super) fn say_skipped(producers: usize, messages: u64) {
+    let whose = match producers {
+        0 => return,
+        1 => "a producer".to_owned(),
+        count => format!("{} producers", grouped(count as u64)),
+    };
+    eprint_wrapped(&format!(
+        "note: skipping {} messages of {whose} that had ended before this consumer started; give \
+         --start earliest to measure them too",
+        grouped(messages)
+    ));
 }

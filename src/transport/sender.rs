@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use tokio::sync::watch;
 
 use super::{Appended, Batch, Health, Traffic};
-use crate::measure::Latencies;
-use crate::model::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
+use crate::base::measure::Latencies;
+use crate::results::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
 
 /// Sends the batches of one producer in order, numbers their messages, and marks the end of their
 /// stream.
@@ -50,10 +50,12 @@ pub(crate) trait Sender: Send {
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     pub(crate) commit_times: Latencies,
+    /// The durations of the PUTs within those commits, if the client ages.
+    pub(crate) put_times: Latencies,
     pub(crate) marks: Vec<Mark>,
 }
 
-/// The final statistics of a sender. [`ProducerSummary`](crate::model::events::ProducerSummary)
+/// The final statistics of a sender. [`ProducerSummary`](crate::results::events::ProducerSummary)
 /// documents the fields.
 pub(crate) struct Sent {
     pub(crate) by: ProducerEpoch,

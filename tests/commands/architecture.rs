@@ -6,36 +6,29 @@ use std::path::PathBuf;
 
 /// What each folder may import: the folders after its colon, and all that those may import. A row
 /// names only rows above it, so there can be no cycle.
-const LAYERS: [&str; 26] = [
-    // Below both wings.
-    "exit:",
-    "input:",
-    "measure:",
-    "system:",
-    "model: exit input measure system",
-    "metrics: model",
-    "terminal: metrics",
-    "process: terminal",
-    "files: model",
+const LAYERS: [&str; 20] = [
+    "base:",
+    "spec: base",
+    "results: spec",
+    "console: results",
     // The wing that measures.
-    "profile: model",
-    "transport: profile process",
-    "messages: transport",
-    "roles: transport files",
-    "launch: roles",
-    // The wing that reports. `analysis` itself only exports its three folders.
-    "cost: model",
-    "analysis/results: cost files",
-    "analysis/judge: analysis/results",
-    "analysis/answer: analysis/judge",
-    "analysis: analysis/answer",
-    "output: analysis terminal",
-    // Above both wings.
-    "bench: launch output",
-    "compat: roles",
-    "cli: bench compat messages",
+    "transport/profile: spec",
+    "transport: console transport/profile",
+    "tools: transport",
+    "run/roles: transport",
+    "run/launch: run/roles",
+    // The wing that reports.
+    "cost: results",
+    "judge: cost",
+    "report/answer: judge",
+    "report: report/answer console",
+    // Above both wings. `run` itself only lists its three folders.
+    "run/bench: run/launch report",
+    "run:",
+    "cli: run/bench tools",
     "fuzz: cli",
-    "lib: fuzz",
+    "layers: run/roles",
+    "lib:",
     "main:",
 ];
 
@@ -275,17 +268,17 @@ fn each_folder_imports_only_the_layers_below_it() {
 
 #[test]
 fn a_forbidden_import_is_found_however_it_is_written() {
-    let model = "pub(crate) use crate::cost::{Traffic as Bytes};";
+    let spec = "pub(crate) use crate::cost::{Traffic as Bytes};";
     for code in [
         "use crate::cost::Traffic;",
-        "use crate::{\n    model::{self, units},\n    cost::*,\n};",
+        "use crate::{\n    spec::{self, info},\n    cost::*,\n};",
         "fn f() { g(crate::cost::expense::<u8>(1)); }",
-        "use super::super::cost;",
-        "use crate::model::Bytes;",
+        "use super::super::super::cost;",
+        "use crate::spec::Bytes;",
     ] {
         let modules = [
-            Module::new("src/model/mod.rs".into(), model),
-            Module::new("src/roles/process.rs".into(), code),
+            Module::new("src/spec/mod.rs".into(), spec),
+            Module::new("src/run/roles/process.rs".into(), code),
         ];
 
         let forbidden = forbidden_imports(&modules).join("\n");
@@ -298,17 +291,23 @@ fn a_forbidden_import_is_found_however_it_is_written() {
 fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
     let clients = "delta rdkafka Cluster PacedProducer QueueProducer QueueConsumer \
                    QueueSubscription OpenSubscription s3mq_server";
-    let without_queue = ["measure", "roles", "bench"];
+    let without_queue = ["src/base/measure", "src/run/roles", "src/run/bench"];
     let without_clients = [
-        "model", "files", "cost", "analysis", "output", "launch", "terminal", "metrics", "process",
+        "src/spec",
+        "src/results",
+        "src/console",
+        "src/cost",
+        "src/judge",
+        "src/report",
+        "src/run/launch",
     ];
 
     for module in modules() {
-        let folder = module.path.first().map_or("lib", String::as_str);
+        let is_in = |folder: &&str| module.file.starts_with(folder);
         let mut forbidden: Vec<_> = clients.split_whitespace().collect();
-        if without_queue.contains(&folder) {
+        if without_queue.iter().any(is_in) {
             forbidden.push("s3mq_queue");
-        } else if !without_clients.contains(&folder) {
+        } else if !without_clients.iter().any(is_in) {
             continue;
         }
 
@@ -347,103 +346,4 @@ fn sources(path: PathBuf) -> Vec<(PathBuf, String)> {
 
 fn is_of_a_name(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
-}
-
-/// The types and functions that the queue's `compat` defines.
-fn released_names() -> Vec<String> {
-    let code: String = sources("crates/queue/src/compat".into())
-        .into_iter()
-        .map(|(_, code)| code)
-        .collect();
-    let starts = [
-        "pub struct ",
-        "pub enum ",
-        "pub type ",
-        "pub trait ",
-        "pub fn ",
-        "pub async fn ",
-    ];
-    let items = code
-        .lines()
-        .filter_map(|line| starts.iter().find_map(|start| line.strip_prefix(start)));
-    items
-        .map(|item| item.chars().take_while(|c| is_of_a_name(*c)).collect())
-        .collect()
-}
-
-/// The first place where `code` reaches one of these names, or could do so unseen.
-fn use_of_released<'a>(code: &'a str, names: &[String]) -> Option<&'a str> {
-    // Methods that `compat` adds to other types, and that take or return its own.
-    let methods = "Store::connect Lease::acquire admin().probe( .create_bucket( .is_drained( .ack_cumulative( \
-                   .acknowledged_until( .into_released( .subscribed( handle.flush( start.resolve( of_checked( .checkpoint_by(";
-    let roots = ["s3mq_queue", "queue::", "storage::"];
-    let mut paths = roots
-        .into_iter()
-        .flat_map(|root| code.match_indices(root))
-        .map(|(at, _)| {
-            let mut depth = 0;
-            let end = code[at..].find(|c| {
-                depth += i32::from(c == '{') - i32::from(c == '}');
-                depth <= 0 && !is_of_a_name(c) && !":*".contains(c)
-            });
-            code[at..].split_at(end.unwrap_or(0))
-        });
-    let found = paths.find(|(path, rest)| {
-        let renames = |module| {
-            path.contains(&format!("{module} as "))
-                || path.ends_with(module) && rest.starts_with(" as ")
-        };
-        let is_released = |word: &str| word == "low_level" || names.iter().any(|name| name == word);
-        path.contains('*') && !path.contains("::fuzz::")
-            || ["queue", "storage", "self"].into_iter().any(renames)
-            // A method of `Queue` may have the name of a released function.
-            || !path.contains("::Queue::") && path.split(|c| !is_of_a_name(c)).any(is_released)
-    });
-    found
-        .map(|(path, _)| path)
-        .or_else(|| methods.split(' ').find(|method| code.contains(method)))
-}
-
-#[test]
-fn only_compat_uses_the_compat_of_the_queue() {
-    let names = released_names();
-    let files = sources("src".into());
-    assert!(files.len() > 100, "only {} files were found", files.len());
-
-    let others = files
-        .iter()
-        .filter(|(path, _)| !path.starts_with("src/compat"));
-    let uses: Vec<_> = others
-        .filter_map(|(path, code)| Some((path, use_of_released(code, &names)?)))
-        .collect();
-
-    assert!(
-        uses.is_empty(),
-        "use `Queue` or `s3mq_queue::command` instead: {uses:#?}"
-    );
-}
-
-#[test]
-fn the_compat_of_the_queue_is_found_under_any_path() {
-    let names = released_names();
-    for code in [
-        "use s3mq_queue::{\n    Queue, rows::{Stats}, Lake as Place,\n};",
-        "use s3mq_queue::low_level;",
-        "use s3mq_queue::*;",
-        "use s3mq_queue as q;",
-        "use s3mq_queue::storage::{self as s};",
-        "use crate::{exit, queue::Receiver};",
-        "fn f() -> storage::StorageError {}",
-        "s3mq_queue::maintain(a, b);",
-        "Store::connect(config);",
-    ] {
-        assert!(use_of_released(code, &names).is_some(), "{code}");
-    }
-    assert_eq!(
-        use_of_released(
-            "use s3mq_queue::{Queue, QueueProducer};\nuse mpsc::Receiver;",
-            &names
-        ),
-        None
-    );
 }

@@ -32,9 +32,6 @@ fn copy_reference(transport: &str, to: &Path, edit: impl Fn(&mut Value)) {
 fn as_deltalake(file: &mut Value) {
     let run = &mut file["run"];
     run["client"] = "deltalake".into();
-    run["poll"] = "fixed".into();
-    let commit_interval_ms = run["autocommit_duration_ms"].as_u64().unwrap();
-    run["poll_interval_ms"] = (commit_interval_ms / 10).into();
     run["notifications"] = false.into();
     run["hedging"] = false.into();
     run["checkpoint_interval"] = 100.into();
@@ -116,6 +113,24 @@ fn an_answer_says_how_much_the_commits_slowed() {
 }
 
 #[test]
+fn the_log_is_blamed_only_if_the_store_kept_their_speed() {
+    for has_store_slowed in [false, true] {
+        let report = report_on(|file| {
+            as_aged(file, 50);
+            let aging = &mut file["result"]["aging"];
+            let like = if has_store_slowed { "late" } else { "early" };
+            aging["early"]["put_time"] = aging["early"]["commit_time"].clone();
+            aging["late"]["put_time"] = aging[like]["commit_time"].clone();
+        });
+
+        let text = on_one_line(&report.exits(0).stdout);
+        assert_eq!(text.contains("PUTs slowed too"), has_store_slowed);
+        assert_eq!(text.contains("with a log of about"), !has_store_slowed);
+        assert_eq!(text.contains("A longer log"), !has_store_slowed);
+    }
+}
+
+#[test]
 fn a_report_on_deltalake_has_nothing_that_holds_only_for_our_client() {
     let report = report_on(|file| {
         as_aged(file, 50);
@@ -148,7 +163,7 @@ fn a_report_on_deltalake_has_nothing_that_holds_only_for_our_client() {
 }
 
 #[test]
-fn each_client_has_to_meet_the_objective_itself() {
+fn the_answer_says_which_clients_meet_the_objective() {
     let both_meet = report_on_both(|_| ());
     let one_misses = report_on_both(|file| {
         let result = &mut file["result"];
@@ -167,7 +182,7 @@ fn each_client_has_to_meet_the_objective_itself() {
         one_misses.exits(0).marked_headline().unwrap()
     ]);
     let picture = both_meet.then("report results -o a.svg").read("a.svg");
-    for line in ["client=s3mq: p99", "client=deltalake: p99"] {
+    for line in ["s3mq on MinIO: p99", "deltalake on MinIO: p99"] {
         both_meet.check(picture.contains(line), line);
     }
 }
@@ -187,7 +202,7 @@ fn an_undecided_miss_of_one_client_does_not_sound_like_a_pass() {
     });
 
     let headline = on_one_line(&report.exits(0).stdout);
-    let expected = "may be missed with client=deltalake at 10,000/s";
+    let expected = "and deltalake may miss it";
     report.check(headline.contains(expected), expected);
 }
 
@@ -294,6 +309,7 @@ fn a_chosen_poll_interval_is_a_further_difference_between_two_clients() {
     copy_reference("delta", &command.path("default"), as_deltalake);
     copy_reference("delta", &command.path("chosen"), |file| {
         as_deltalake(file);
+        file["run"]["poll"] = "fixed".into();
         file["run"]["poll_interval_ms"] = 7.into();
     });
 

@@ -1,55 +1,54 @@
 //! Clocks that disagree: what they make impossible is counted, never hidden.
 
+use s3mq::layers::Payload;
 use serde_json::Value;
 
 use crate::support::store::Store;
 
-/// The clock anchor of this boot, with the wall clock put back by this many microseconds.
-fn anchor_behind(us: i64) -> String {
-    let anchor = s3mq_clock::Anchor::now().to_string();
-    let (wall_us, rest) = anchor.split_once(':').unwrap();
-    format!("{}:{rest}", wall_us.parse::<i64>().unwrap() - us)
-}
+/// Sends 300 test messages that are due this many microseconds from now, and consumes them.
+fn consume_messages_due_in(us: i64) -> Value {
+    let store = Store::start();
+    let mut message = Vec::new();
+    let mut payload = Payload::new(None, Default::default(), 1);
+    payload.write(s3mq_clock::wall_us() + us, &mut message);
 
-fn consume(store: &Store, behind_us: i64) -> Value {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let queue = store.queue("clocks").await;
+        let producer = queue.producer().id(0).open().await.unwrap();
+        for _ in 0..300 {
+            producer.send(&message).await.unwrap();
+        }
+        producer.close().await.unwrap();
+    });
+
     let consumer = store
-        .s3mq("consumer --lake-path clocks --clock-anchor")
-        .arg(anchor_behind(behind_us))
+        .s3mq("consumer --start earliest --lake-path clocks")
         .run();
-    consumer.exits(0);
-    consumer.event("consumed")
+    consumer.exits(0).event("consumed")
 }
 
 #[test]
 fn messages_that_seem_to_come_before_they_were_due_are_counted_apart() {
-    let store = Store::start();
-    store
-        .s3mq("producer --lake-path clocks --rate 1000 --messages 300 --autocommit-duration-ms 50")
-        .run()
-        .exits(0);
-
-    // With a clock that is an hour behind, every message seems to arrive before it was due.
-    let consumed = consume(&store, 3_600_000_000);
+    // If the producer's clock is an hour ahead, every message seems to arrive before it was due.
+    let consumed = consume_messages_due_in(3_600_000_000);
     assert_eq!(consumed["received"], 300);
     assert_eq!(consumed["negative_latencies"], 300);
     assert_eq!(consumed["latency"], Value::Null);
-    assert!(
-        consumed["wall_clock_step_us"].as_i64().unwrap() > 3_500_000_000,
-        "{consumed}"
-    );
 
     // With a correct clock, no message arrives early.
-    let consumed = consume(&store, 0);
+    let consumed = consume_messages_due_in(0);
     assert_eq!(consumed["negative_latencies"], 0);
     assert_eq!(consumed["latency"]["count"], 300);
 }
 
 #[test]
-fn a_warning_in_a_file_has_no_colours() {
+fn a_log_in_a_file_has_no_colours() {
     let store = Store::start();
     let producer = store
-        .s3mq("producer --lake-path plain --rate max --messages 1 --clock-anchor 1:2:3")
+        .s3mq("producer --lake-path plain --rate max --messages 1")
+        .env("RUST_LOG", "debug")
         .run();
-    snapshot!([producer.exits(0).errors()]);
+    producer.exits(0);
+    producer.check(producer.stderr.contains(" DEBUG "), "it has a log");
     producer.check(!producer.stderr.contains('\x1b'), "it is coloured");
 }

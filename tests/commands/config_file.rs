@@ -38,7 +38,11 @@ fn a_kafka_property_overrides_only_the_same_one_of_the_file() {
         "kafka-config = ['compression.type=lz4']",
     )
     .unwrap();
-    snapshot!([unused.run().failure(2)]);
+    let unused = unused.run();
+    let warning = "only linger.ms counts";
+    unused
+        .exits(0)
+        .check(unused.stderr.contains(warning), warning);
 }
 
 #[test]
@@ -105,7 +109,7 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
         .unwrap();
         fs::write(
             plan.path("topics/ours.toml"),
-            include_str!("../../src/model/cost/tables/r2.toml"),
+            include_str!("../../src/spec/prices/tables/r2.toml"),
         )
         .unwrap();
         fs::write(plan.path("topics/named.toml"), "prices = 'r2'").unwrap();

@@ -33,7 +33,8 @@ fn produce(store: &Store, client: &str, arguments: &str) -> Value {
 }
 
 fn consume(store: &Store, client: &str, arguments: &str) -> Finished {
-    let command = format!("consumer --client {client} --commit-interval 50ms {arguments}");
+    let command =
+        format!("consumer --start earliest --client {client} --commit-interval 50ms {arguments}");
     store.s3mq(&command).run()
 }
 
@@ -104,27 +105,70 @@ fn the_producer_loads_its_table_anew_after_each_checkpoint() {
 }
 
 #[test]
-fn a_large_batch_is_one_commit_of_several_files_in_order() {
-    let store = Store::start();
-    let burst = "--rate 200 --messages 200 --arrival burst --message-size 100KB";
+fn a_batch_is_committed_at_8_mib_and_grows_while_it_waits() {
+    // The delay lets the second batch grow to several files.
+    let store = store_with_fault("*/part-*", "nth = [1]\naction = 'delay'\ndelay_ms = 1000");
+    let burst = "--rate 300 --messages 300 --arrival burst --message-size 100KB";
     let command = format!("producer --client deltalake --lake-path t {burst} --commit-interval 1h");
 
     let produced = store.s3mq(&command).run().exits(0).event("produced");
 
-    assert_eq!(produced["files"], 3, "{produced}");
-    // The second commit ends the stream.
-    assert_eq!(produced["commits"], 2, "{produced}");
+    assert!(store.read("00001.json").contains(r#"\"numRecords\":83"#));
+    assert!(produced["files"].as_u64() >= Some(4), "{produced}");
     for consumer in CLIENTS {
         let finished = consume(&store, consumer, "--lake-path t");
-        assert_eq!(finished.exits(0).event("consumed")["received"], 200);
+        assert_eq!(finished.exits(0).event("consumed")["received"], 300);
     }
 }
 
 #[test]
+fn a_commit_whose_connection_is_reset_is_made_once() {
+    for action in ["apply-then-reset", "reset"] {
+        // The first PUT creates the table.
+        let rule = format!("nth = [2]\naction = '{action}'");
+        let store = store_with_fault("*/_delta_log/*.json", &rule);
+
+        let produced = produce(&store, "deltalake", "--lake-path t");
+
+        let is_sent_again = action == "reset";
+        assert_eq!(produced["commit_retries"], u64::from(is_sent_again));
+        let finished = consume(&store, "deltalake", "--lake-path t");
+        assert_eq!(finished.exits(0).event("consumed")["received"], 100);
+    }
+}
+
+#[test]
+fn two_commits_that_meet_are_a_lost_race_for_the_library() {
+    let rule = "nth = [2]\naction = 'status'\nstatus = 409\ncode = 'ConditionalRequestConflict'";
+    let store = store_with_fault("*/_delta_log/*.json", rule);
+
+    let produced = produce(&store, "deltalake", "--lake-path t");
+
+    assert_eq!(produced["conflicts"], 1, "{produced}");
+    assert_eq!(produced["commit_retries"], 0, "{produced}");
+}
+
+#[test]
+fn a_refused_upload_ends_the_producer_with_its_error() {
+    // The library writes the larger file in parts.
+    for size in ["100B", "6MB"] {
+        let store = store_with_fault("*/part-*", "action = 'status'\nstatus = 403");
+        let producer = "producer --client deltalake --lake-path t --rate 100 --messages 1";
+
+        let finished = store.s3mq(producer).args(["--message-size", size]).run();
+
+        finished.exits(1).complains(&["403"]);
+        finished.check(!finished.stderr.contains("panic"), "it has panicked");
+        assert_eq!(store.keys(), [format!("t/_delta_log/{:020}.json", 0)]);
+    }
+}
+
+/// `object_store` itself sends a PUT again after a 500.
+#[test]
 fn a_batch_that_the_library_commits_twice_is_reported_as_duplicates() {
     // The first PUT creates the table.
     let lost_answer = "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\nnth = [2]\n\
-                       action = 'apply-then-reset'";
+                       action = 'apply-then-status'\nstatus = 500";
     let (_directory, path) = toml_file(lost_answer);
 
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
@@ -168,19 +212,12 @@ fn a_failed_checkpoint_does_not_repeat_its_commit() {
 fn the_client_writes_only_to_tables_that_were_created_for_it() {
     let store = Store::start();
     produce(&store, "s3mq", "--lake-path ours");
-    produce(
-        &store,
-        "deltalake",
-        "--lake-path other --checkpoint-interval 7",
-    );
     let before = store.keys();
     let producer = "producer --client deltalake --rate 100 --messages 1 --lake-path";
 
     let on_ours = store.s3mq(producer).arg("ours").run();
-    let on_other = store.s3mq(producer).arg("other").run();
 
     on_ours.exits(1).complains(&["created for it"]);
-    on_other.exits(1).complains(&["checkpoint interval of 7"]);
     assert_eq!(store.keys(), before);
 }
 
@@ -219,7 +256,7 @@ fn a_bench_combines_with_other_settings_and_leaves_nothing() {
     assert_eq!(store.keys(), Vec::<String>::new());
     let run = finished.result(200)["run"].take();
     assert_eq!(run["client"], "deltalake");
-    assert_eq!(run["poll"], "fixed");
+    assert_eq!(run["poll"], "adaptive");
     for feature in ["notifications", "hedging", "group_commit"] {
         assert_eq!(run[feature], false, "{feature}");
     }
@@ -268,7 +305,8 @@ async fn a_deleted_or_damaged_data_file_is_a_loss_for_either_consumer(store: &Te
         }
 
         for client in CLIENTS {
-            let consumer = format!("consumer --client {client} --lake-path {path}");
+            let consumer =
+                format!("consumer --start earliest --client {client} --lake-path {path}");
             let finished = s3mq_on(store, &consumer).run();
 
             let consumed = finished.exits(3).event("consumed");
@@ -288,7 +326,8 @@ async fn a_missing_log_entry_is_a_loss_and_not_an_idle_table(store: &TestStore) 
         "--commit-interval 50ms",
         "--commit-interval 1h --wait-timeout-seconds 1",
     ] {
-        let consumer = format!("consumer --client deltalake {timing} --lake-path {path}");
+        let consumer =
+            format!("consumer --start earliest --client deltalake {timing} --lake-path {path}");
         let finished = s3mq_on(store, &consumer).run();
 
         finished.exits(3).complains(&["gap", "version 1 "]);

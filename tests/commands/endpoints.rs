@@ -22,7 +22,7 @@ const COMMANDS: [&str; 6] = [
     "preload --lake-path queue --versions 3 --quiet",
     "checkpoint --lake-path queue --at-version 2",
     "producer --lake-path queue --rate 2 --seconds-to-stream 1h --autocommit-duration-ms 10 --checkpoint-interval 2",
-    "consumer --lake-path queue",
+    "consumer --lake-path queue --start earliest",
 ];
 
 /// Checks that every command works after `change` was applied to it.

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::{Consumer, ErrorKind, Remedy, RetentionOptions, maintain};
+use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::{ErrorKind, Remedy};
 
 use crate::support::common::TestStore;
 use crate::support::common::python::run_python;
@@ -33,11 +34,11 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
         tokio::spawn(async move { send(&lake, id, BATCHES).await })
     });
     let sending = futures::future::join_all(producers);
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    let mut consumer = lake.consumer_with(options()).await.unwrap();
     let receiving = receive(&mut consumer, PRODUCERS as usize + 1);
     let compacting = async {
         loop {
-            maintain(&lake, &options_of_round).await.unwrap();
+            lake.maintain(&options_of_round).await.unwrap();
         }
     };
     let (sent, (messages, others)) = tokio::select! {
@@ -55,7 +56,7 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
 
     // The round that was cancelled midway still holds the lease.
     free_the_lease(store, &prefix(&lake)).await;
-    maintain(&lake, &options_of_round).await.unwrap();
+    lake.maintain(&options_of_round).await.unwrap();
 
     // From the log, since the round that was given up has reported nothing.
     let mut compacted = 0;

@@ -101,8 +101,9 @@ fn each_commands_help_names_every_unit_default_and_variable() {
             let is_named = ["=]", "]"]
                 .iter()
                 .any(|end| option.contains(&format!("{variable}{end}")));
-            let has_no_variable =
+            let is_file_of_check =
                 command == "check" && name.ends_with("config") && !name.starts_with("kafka");
+            let has_no_variable = is_file_of_check || name == "key";
             finished.check(
                 is_named != has_no_variable,
                 format_args!("--{name} does not name its variable"),

@@ -9,6 +9,7 @@ use std::process::Stdio;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::support::benches::json_lines;
 use crate::support::harness::s3mq_via;
 use crate::support::messages::{
     ENDLESS_SEND, LONG_LEASE, receive, received, send, shell, with_streams,
@@ -439,7 +440,7 @@ fn the_quickstart_sends_receives_and_acknowledges() {
 fn a_consumer_takes_sent_messages_for_no_loss() {
     let store = Store::start();
     send(&store, "", "a\nb\n").exits(0);
-    let consumed = store.s3mq("consumer --lake-path t").run();
+    let consumed = store.s3mq("consumer --start earliest --lake-path t").run();
     snapshot!([consumed.exits(0).errors()]);
 }
 
@@ -472,7 +473,7 @@ fn a_quote_that_a_later_row_closes_merges_no_rows() {
     let sent = send(&store, "--format csv", "id,n\n1,\"oops\n2,b\n3,\"c d\"\n");
 
     sent.exits(2)
-        .complains(&["line 2", "runs into a later row"]);
+        .complains(&["line 2", "doesn't close at the end of a field"]);
     assert_eq!(messages(&store), ["id,n"]);
 }
 
@@ -485,6 +486,33 @@ fn csv_is_refused_for_typed_rows() {
     shell(&store, script).run().exits(0);
 
     snapshot!([send(&store, "--format csv", "a\n1\n").failure(2)]);
+}
+
+#[test]
+fn the_key_of_a_row_of_csv_may_be_quoted() {
+    let store = Store::start();
+    let rows = "\"Smith, \"\"Ann\"\"\",paid\nbob,\"a,b\"\n";
+
+    send(&store, "--format csv -K ,", rows).exits(0);
+
+    let received = store.s3mq("receive --lake-path t --format json").run();
+    let messages = json_lines(received.exits(0));
+    assert_eq!(messages[0]["key"], "Smith, \"Ann\"");
+    assert_eq!(messages[0]["data"], "paid");
+    assert_eq!(messages[1]["key"], "bob");
+    assert_eq!(messages[1]["data"], "\"a,b\"");
+}
+
+#[test]
+fn send_fails_if_it_has_rejected_every_line() {
+    let store = Store::start();
+    let options = "-K : --rejected rejected.jsonl";
+
+    send(&store, options, "").exits(0);
+    send(&store, options, "no key\nann:paid\n").exits(0);
+    let error = send(&store, options, "no key\n").exits(2).errors();
+
+    assert!(error.contains("no line could be sent"), "{error}");
 }
 
 #[test]

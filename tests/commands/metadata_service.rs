@@ -44,7 +44,7 @@ fn static_keys_never_query_the_metadata_service() {
     for command in [
         "check --round-trips 1",
         "producer --lake-path queue --rate max --messages 10",
-        "consumer --lake-path queue",
+        "consumer --lake-path queue --start earliest",
         "checkpoint --lake-path queue --at-version 1",
         "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 --prefix bench",
     ] {

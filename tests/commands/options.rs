@@ -216,11 +216,6 @@ fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
     for (line, file, warning) in [
         ("bench", "vary = ['prices=r2,s3-express']", "varies prices"),
         (
-            "plan",
-            "vary = ['kafka-config=linger.ms=0,linger.ms=5']",
-            "no such option",
-        ),
-        (
             "bench --transport kafka",
             "vary = ['poll=auto,fixed']",
             "no such option",
@@ -264,13 +259,12 @@ fn a_plan_needs_no_baseline_for_the_limits_of_a_file() {
 }
 
 /// The flags that the client `deltalake` refuses, each with a command that has it.
-const OWN_CLIENT: [(&str, &str); 19] = [
+const OWN_CLIENT: [(&str, &str); 18] = [
     ("bench", "--subscription s"),
     ("bench", "--group-commit=true"),
     ("bench", "--retention 1h"),
     ("bench", "--schema s.json --payload-file p"),
     ("bench", "--average-rate 5"),
-    ("bench", "--poll ADAPTIVE"),
     ("bench", "--duration auto"),
     ("bench", "--slo cost<50 --slo p99<1s"),
     ("bench", "--assert 70:cost>=1"),
@@ -307,7 +301,7 @@ fn the_deltalake_client_takes_the_other_options_of_a_bench() {
     for sample in Sample::all_of("bench") {
         let line = format!("bench --client deltalake {}", sample.required.join(" "));
         let bench = with_file(line.trim_end(), &sample.entry());
-        if !bench.stderr.contains("doesn't go with --client deltalake") {
+        if !bench.stderr.contains(" go with --client deltalake") {
             bench.exits(0);
             taken.push(sample.name);
         }
@@ -318,13 +312,21 @@ fn the_deltalake_client_takes_the_other_options_of_a_bench() {
 
 #[test]
 fn the_deltalake_client_refuses_an_option_from_any_source_in_any_variant() {
-    let both = "bench --vary client=s3mq,deltalake";
+    let alone = "bench --client deltalake";
+    let topic = "retention = '7d'\nsubscription = ['a', 'b']\naverage-rate = 5";
     let refusals = [
-        with_file(both, "retention = '7d'"),
-        with_variable(both, "S3MQ_RETENTION", "7d"),
-        with_file(&format!("{both} --vary group-commit=false,true"), ""),
+        with_file(alone, "retention = '7d'"),
+        with_variable(alone, "S3MQ_RETENTION", "7d"),
+        with_file(&format!("{alone} --group-commit"), topic),
+        with_file(
+            "bench --vary client=s3mq,deltalake --baseline b --fail-on cost>10%",
+            topic,
+        ),
         with_file("bench --subscription s", "client = 'deltalake'"),
-        with_file("bench --client deltalake", "vary = ['poll=auto,adaptive']"),
+        with_file(
+            "bench --client deltalake",
+            "vary = ['group-commit=false,true']",
+        ),
         with_file("bench --client deltalake --transport kafka", ""),
     ];
     snapshot!(refusals.map(|bench| bench.exits(2).errors()));

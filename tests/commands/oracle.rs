@@ -89,7 +89,7 @@ fn the_figures_of_a_few_messages_are_what_the_raw_values_give() {
         serde_json::json!([50, 75, 85, 95, 99])
     );
     assert!(
-        results.stdout.contains("\n~ too few commits or messages"),
+        results.stdout.contains("of 8 measured, too few for a p99"),
         "{}",
         results.stdout
     );

@@ -122,7 +122,7 @@ fn unwritable_stdout_is_a_failure() {
     for command in [
         RATE,
         "check --round-trips 1",
-        "consumer --lake-path full",
+        "consumer --start earliest --lake-path full",
         "producer --lake-path other --rate max --messages 1",
     ] {
         let finished = store.s3mq(command).stdout_to("/dev/full").run();
@@ -130,7 +130,7 @@ fn unwritable_stdout_is_a_failure() {
     }
     // The command's own failure is reported instead, since it says more.
     let finished =
-        store.s3mq("consumer --lake-path full --expected-messages 9 --drain-timeout-seconds 0.1");
+        store.s3mq("consumer --start earliest --lake-path full --expected-messages 9 --drain-timeout-seconds 0.1");
     texts.push(finished.stdout_to("/dev/full").run().failure(1));
     snapshot!(texts);
 }
@@ -159,11 +159,10 @@ fn a_sweep_does_not_mix_its_results_with_those_of_an_earlier_one() {
         !files.contains(&"benchmark-results/200.raw.csv".to_owned()),
         "an old raw file is left",
     );
-    // The other rate's files are still there, and not in the list.
-    again.check(
-        again.read("benchmark-results/400.json") == old,
-        "the other rate has changed",
-    );
+    let has_other_rate = files.contains(&"benchmark-results/400.json".to_owned());
+    again.check(!has_other_rate, "the other rate is left");
+    let moved = files.iter().find(|name| name.ends_with("/400.json"));
+    assert_eq!(again.read(moved.unwrap()), old);
     let summary = again.read("benchmark-results/summary.csv");
     again.check(summary.lines().count() == 2, &summary);
     again.check(summary.contains("\n200,"), &summary);

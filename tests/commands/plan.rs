@@ -221,3 +221,22 @@ fn checkpoints_are_named_for_the_highest_rate_at_which_they_are_costly() {
     ];
     snapshot!(plans.map(transcript));
 }
+
+#[test]
+fn a_longer_linger_spreads_the_header_of_kafkas_batches() {
+    let message_bytes = |linger: &str| {
+        let workload = format!("--kafka-config {linger}");
+        let ingress = &plan(&workload, 100.0, "")["kafka"]["ingress_bytes_per_second"];
+        ingress.as_f64().unwrap() / 100.0
+    };
+
+    // A record of 17 bytes takes 24, and the header of a batch 61.
+    assert_eq!(message_bytes("linger.ms=5"), 24.0 + 61.0);
+    assert_eq!(
+        message_bytes("queue.buffering.max.ms=95ms").floor(),
+        24.0 + 6.0
+    );
+
+    let misread = s3mq("plan --rate 100 --kafka-config linger.ms=1s").run();
+    misread.exits(2).complains(&["linger.ms", "milliseconds"]);
+}

@@ -30,7 +30,10 @@ fn what_lies_beside_a_benchs_tables_is_left_alone() {
     // Neither a table nor an object of the preflight is left.
     assert_eq!(store.keys(), before);
     for path in beside {
-        let consumer = store.s3mq("consumer --lake-path").arg(path).run();
+        let consumer = store
+            .s3mq("consumer --start earliest --lake-path")
+            .arg(path)
+            .run();
         consumer.exits(0);
         consumer.check(
             consumer.event("consumed")["received"] == 5,
@@ -95,7 +98,9 @@ fn kept_tables_can_be_read_and_do_not_pollute_the_next_run() {
     );
     assert!(!keys.iter().any(|key| key.contains(".s3mq")), "{keys:?}");
 
-    let consumer = store.s3mq("consumer --lake-path kept/200").run();
+    let consumer = store
+        .s3mq("consumer --start earliest --lake-path kept/200")
+        .run();
     consumer.exits(0);
     consumer.check(
         consumer.event("consumed")["received"] == 200,

@@ -1,37 +1,17 @@
-//! What releases wrote and offered keeps working (docs/compatibility.md). The files are in
+//! What releases have stored still opens (docs/compatibility.md). The files are in
 //! `tests/released`.
 
-use std::collections::HashSet;
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use object_store::ObjectStoreExt;
 use serde_json::Value;
 
 use crate::support::excerpts::grouped;
-use crate::support::harness::{S3mq, files_below, s3mq};
+use crate::support::harness::{files_below, s3mq};
 use crate::support::releases::{RELEASES, json, released, with_results};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 use s3mq_queue::storage;
-
-/// These programs only have to compile.
-#[allow(dead_code, unused_variables)]
-#[rustfmt::skip]
-#[path = "../released"]
-mod programs {
-    #[path = "4b0107a/examples/consumer.rs"] mod first_consumer;
-    #[path = "4b0107a/examples/producer.rs"] mod first_producer;
-    #[path = "47941dd/examples/consumer.rs"] mod second_consumer;
-    #[path = "47941dd/examples/producer.rs"] mod second_producer;
-    #[path = "47941dd/examples/subscription.rs"] mod second_subscription;
-    #[path = "1f31d85/types.rs"] mod third_types;
-    #[path = "4ea5684/examples/quickstart.rs"] mod fourth_quickstart;
-    #[path = "4ea5684/examples/subscription.rs"] mod fourth_subscription;
-    #[path = "4ea5684/types.rs"] mod fourth_types;
-    #[path = "a9120da/types.rs"] mod fifth_types;
-    #[path = "1fa03e05/types.rs"] mod sixth_types;
-}
 
 const SHORT_BENCH: &str =
     "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
@@ -44,7 +24,7 @@ fn with_table(release: &str) -> Store {
         storage::Config::of_server(store.endpoint(), "s3mq", ACCESS_KEY, SECRET_KEY).unwrap();
 
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let client = storage::Store::connect(config).await.unwrap();
+        let client = crate::support::common::connect(config).await;
         // The log sorts first, so no subscription is older than its table.
         for name in files_below(&directory)
             .into_iter()
@@ -61,107 +41,27 @@ fn with_table(release: &str) -> Store {
     store
 }
 
-#[test]
-#[ignore = "slow"]
-fn released_flags_parse() {
-    let is_known = |line: &str| {
-        let parsed = s3mq::fuzz::command_line(&line.split(' ').collect::<Vec<_>>());
-        // A flag alone may lack its value, or other flags.
-        !parsed.is_err_and(|error| {
-            error.contains("unexpected argument") || error.contains("unrecognized subcommand")
-        })
-    };
-
-    assert!(!is_known("bench --nothing"));
-    assert!(!is_known("nothing --rate"));
-
-    let mut checked = HashSet::new();
-    for release in RELEASES {
-        let flags = fs::read_to_string(released(release, "flags.txt")).unwrap();
-        for line in flags.lines() {
-            let is_new = checked.insert(line.to_owned());
-            if is_new {
-                assert!(is_known(line), "{release}: {line}");
-            }
-        }
-    }
-}
-
-#[test]
-fn earlier_options_of_a_consumer_take_effect() {
-    let store = with_table(RELEASES[0]);
-    let consumer = || store.s3mq("consumer --lake-path table");
-    let files = |command: S3mq| command.run().exits(0).files();
-    assert_eq!(
-        files(consumer().args(["--raw-output=a", "--hlog-output=b", "--permits=50"])),
-        ["a", "b"]
-    );
-    let variables = || {
-        consumer()
-            .env("S3MQ_RAW_OUTPUT", "a")
-            .env("S3MQ_HLOG_OUTPUT", "b")
-    };
-    assert_eq!(files(variables()), ["a", "b"]);
-    assert_eq!(
-        files(
-            variables()
-                .env("S3MQ_RAW_OUTPUT", "true")
-                .env("S3MQ_HLOG_OUTPUT_PATH", "c")
-        ),
-        ["c"]
-    );
-    snapshot!([consumer().env("S3MQ_PERMITS", "0").run().refusal()]);
-}
-
-#[test]
-fn delays_are_fault_rules_after_those_of_the_file() {
-    let mut texts = Vec::new();
-    let bench = s3mq(SHORT_BENCH).delaying("method = 'LIST'\ndelay_ms = 1");
-    let bench = bench
-        .env("S3MQ_DELAY", "commit-put=1500us,list=0s,data-get=1ms")
-        .run();
-
-    let file = json(&bench.exits(0).path("benchmark-results/100.json"));
-    let delays = "commit-put=2ms,data-get=1ms";
-    assert_eq!(file["run"]["delays"], delays);
-    let summary = bench.read("benchmark-results/summary.csv");
-    bench.check(summary.contains(&format!(",\"{delays}\"")), "the column");
-
-    for (rule, method) in ["LIST", "PUT", "GET"].into_iter().enumerate() {
-        assert_eq!(file["run"]["faults"]["rules"][rule]["method"], method);
-    }
-    let faults = &file["result"]["faults"];
-    for rule in [1, 2] {
-        bench.check(faults[rule]["fired"].as_u64() > Some(0), faults);
-    }
-
-    for delay in ["list", "put=1s", "list=61s", "list=1s,list=2s"] {
-        texts.push(s3mq("serve --delay").arg(delay).run().refusal());
-    }
-    snapshot!(grouped(texts));
-}
-
-#[test]
-fn layers_runs_its_program_or_says_how_to_get_it() {
-    snapshot!([s3mq("layers --rate 5 --help")
-        .env("PATH", ".")
-        .run()
-        .refusal()]);
-    // In place of the program, a shell that exits with its argument.
-    let installed = s3mq("layers")
-        .args(["-c", "exit $1", "--help", "7"])
-        .env("PATH", ".");
-    symlink("/bin/bash", installed.path("s3mq-layers")).unwrap();
-    installed.run().exits(7);
-}
+/// The fields that are read in old results, but no longer written.
+const DROPPED: [&str; 5] = [
+    "run.delays",
+    "result.producer.effort",
+    "result.consumer.effort",
+    "result.producer.producer",
+    "result.producer.epoch",
+];
 
 /// Asserts that `new` has every field of `old`, with the same type where both have a value.
 fn assert_has_fields(path: &str, old: &Value, new: &Value) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
             for (name, old) in old {
-                assert!(new.contains_key(name), "{path}.{name} is not written");
-                assert_has_fields(&format!("{path}.{name}"), old, &new[name]);
+                let path = format!("{path}.{name}");
+                if DROPPED.iter().any(|dropped| path.ends_with(dropped)) {
+                    assert!(!new.contains_key(name), "{path} is written");
+                    continue;
+                }
+                assert!(new.contains_key(name), "{path} is not written");
+                assert_has_fields(&path, old, &new[name]);
             }
         }
         (Value::Array(old), Value::Array(new)) => {
@@ -185,14 +85,6 @@ fn released_fields_and_columns_are_written() {
     let new = bench.exits(0).path("benchmark-results");
     let file = json(&new.join("100.json"));
     assert_eq!(file["format_version"], 3);
-    assert_eq!(
-        file["result"]["consumer"]["effort"],
-        file["result"]["consumer"]["resources"]
-    );
-    assert_eq!(
-        file["result"]["producer"]["epoch"],
-        file["result"]["producers"][0]["epoch"]
-    );
 
     let columns = |file: PathBuf| {
         csv::Reader::from_path(file)
@@ -207,8 +99,9 @@ fn released_fields_and_columns_are_written() {
         for name in ["summary.csv", "100.csv", "100.intervals.csv"] {
             let written = columns(new.join(name));
             for column in &columns(old.join(name)) {
-                assert!(
+                assert_eq!(
                     written.iter().any(|one| one == column),
+                    column != "delays",
                     "{release}: {column} of {name}"
                 );
             }
@@ -297,7 +190,7 @@ fn released_tables_are_appended_to_and_read_whole() {
             .exits(0);
         let consumer = store
             .s3mq(&format!(
-                "consumer --lake-path table --producers {}",
+                "consumer --start earliest --lake-path table --producers {}",
                 producers + 1
             ))
             .run();

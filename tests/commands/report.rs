@@ -146,6 +146,28 @@ fn the_chosen_rate_has_rings_in_a_chart_of_two_sides() {
 }
 
 #[test]
+fn a_timeline_from_a_spreadsheet_costs_only_its_chart() {
+    let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference/delta");
+    let report = s3mq("report -o page.html copy");
+    fs::create_dir(report.path("copy")).unwrap();
+    for name in ["10000.json", "10000.hlog"] {
+        let copy = report.path(&format!("copy/{name}"));
+        fs::copy(format!("{reference}/{name}"), copy).unwrap();
+    }
+    let timeline = fs::read_to_string(format!("{reference}/10000.intervals.csv")).unwrap();
+    let with_semicolons = timeline.replace(',', ";");
+    fs::write(report.path("copy/10000.intervals.csv"), with_semicolons).unwrap();
+
+    let report = report.run();
+
+    let page = report.exits(0).read("page.html");
+    report.check(headline(&page).contains("10,000"), "no answer");
+    for words in ["copy/10000.intervals.csv", "with commas"] {
+        report.check(report.stderr.contains(words), words);
+    }
+}
+
+#[test]
 fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer() {
     let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference");
     let report = s3mq("report -o page.html copy/kafka copy/delta");
@@ -252,4 +274,16 @@ fn the_name_of_a_report_chooses_its_format_unless_a_flag_does() {
         report.check(text.starts_with(start), start);
         assert_eq!(report.stderr.contains("contains HTML"), file == "a.txt");
     }
+}
+
+#[test]
+fn a_huge_result_is_refused_unread() {
+    let report = s3mq("report results");
+    fs::create_dir(report.path("results")).unwrap();
+    let result = fs::File::create(report.path("results/10000.json")).unwrap();
+    result.set_len(1 << 30).unwrap();
+
+    let report = report.run();
+
+    report.check(report.stderr.contains("larger than 256 MiB"), "it was read");
 }

@@ -10,7 +10,10 @@ use crate::support::store::Store;
 /// What a consumer that reads from the start until the stream's end has received, whole.
 #[track_caller]
 fn received(store: &Store, lake_path: &str) -> Value {
-    let consumer = store.s3mq("consumer --lake-path").arg(lake_path).run();
+    let consumer = store
+        .s3mq("consumer --start earliest --lake-path")
+        .arg(lake_path)
+        .run();
     consumer.exits(0);
     let consumed = consumer.event("consumed");
     consumer.check(
@@ -80,7 +83,8 @@ fn compressed_files_are_smaller_and_the_size_of_their_messages_is_said() {
     for (compression, at_most) in [("lz4", 60_000), ("zstd", 50_000)] {
         let path = format!("compressed/{compression}");
         let arguments = format!(
-            "--lake-path {path} --rate 2000 --messages 1000 --message-size 100 --data-compression {compression}"
+            "--lake-path {path} --rate 2000 --messages 1000 --message-size 100 --payload text \
+             --data-compression {compression}"
         );
         let producer = produce(&store, &arguments);
         let produced = producer.event("produced");
@@ -192,7 +196,7 @@ fn a_consumer_that_starts_at_a_version_receives_what_is_there_from_it_on() {
 fn two_producers_that_start_at_once_share_a_table_and_lose_nothing() {
     let store = Store::start();
     let consumer = store
-        .s3mq("consumer --lake-path shared --producers 2")
+        .s3mq("consumer --start earliest --lake-path shared --producers 2")
         .spawn();
     let producers = [0, 1].map(|id| {
         let command = format!(
@@ -216,7 +220,7 @@ fn producers_with_a_share_each_keep_one_schedule() {
     let store = Store::start();
     // The producers are late for this start, and keep its schedule all the same.
     let start_us = s3mq_clock::wall_us();
-    let consumer = "consumer --lake-path parts --producers 3 --autocommit-duration-ms 50 --raw-output-path raw.csv";
+    let consumer = "consumer --start earliest --lake-path parts --producers 3 --autocommit-duration-ms 50 --raw-output-path raw.csv";
     let consumer = store.s3mq(consumer).spawn();
 
     let producers = [1, 2, 3].map(|number| {
@@ -275,7 +279,7 @@ fn an_epoch_that_was_left_open_before_is_a_warning() {
     // second had begun.
     store.s3mq(&format!("{command} 400")).run().exits(0);
     let ended = store
-        .s3mq("consumer --lake-path again --autocommit-duration-ms 50")
+        .s3mq("consumer --start earliest --lake-path again --autocommit-duration-ms 50")
         .run();
     snapshot!([ended.exits(0).errors()]);
 }
@@ -288,7 +292,10 @@ fn progress_and_a_summary_can_replace_the_events() {
             "producer --rate 4k --messages 200",
             "Sent 200 of 200 messages",
         ),
-        ("consumer", "Received 200 messages, which is all that"),
+        (
+            "consumer --start earliest",
+            "Received 200 messages, which is all that",
+        ),
         ("consumer --expected-messages 1", " messages.\n"),
     ] {
         let role = store

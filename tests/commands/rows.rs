@@ -73,7 +73,9 @@ fn a_producer_writes_a_table_of_rows_whose_losses_a_consumer_finds() {
 
     store.spoil(".parquet");
     produce().exits(0);
-    let consumer = store.s3mq("consumer --lake-path t --producers 2").run();
+    let consumer = store
+        .s3mq("consumer --start earliest --lake-path t --producers 2")
+        .run();
     let consumed = consumer.exits(3).event("consumed");
     assert_eq!(ledger(&consumed), [4, 4, 0, 0]);
 

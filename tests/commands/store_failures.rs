@@ -42,7 +42,7 @@ fn a_missing_bucket_is_created_where_asked() {
         "producer --lake-path queue --rate 100 --messages 10 --create-bucket --bucket new-bucket";
     store.s3mq(command).run().exits(0);
     store
-        .s3mq("consumer --lake-path s3://new-bucket/queue")
+        .s3mq("consumer --start earliest --lake-path s3://new-bucket/queue")
         .run()
         .exits(0);
 }

@@ -76,7 +76,9 @@ fn acknowledged_messages_are_not_redelivered() {
     second.check(stats["consumers"] == 0, &stats);
 
     // Without a subscription, a consumer gets all messages.
-    let plain = store.s3mq("consumer --lake-path table").run();
+    let plain = store
+        .s3mq("consumer --start earliest --lake-path table")
+        .run();
     plain.check(
         plain.event("consumed")["received"] == 1_000,
         "the plain tail",
@@ -114,11 +116,9 @@ fn a_subscription_is_listed_moved_and_deleted() {
         .env("COLUMNS", "80")
         .run();
     let [table, narrow] = [table, narrow].map(|stats| {
-        masked(
-            &stats.exits(0).transcript(),
-            r"\(.* data files?\)",
-            "[FILES]",
-        )
+        let text = stats.exits(0).transcript();
+        let text = masked(&text, r" +\d+ s ", "   [AGE] ");
+        masked(&text, r"\(.* data files?\)", "[FILES]")
     });
     snapshot!([missing, beyond, table, narrow]);
 

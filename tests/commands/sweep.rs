@@ -116,7 +116,7 @@ fn fractional_rates_name_their_files_as_they_were_given() {
 }
 
 #[test]
-fn a_second_sweep_replaces_the_results_of_the_first() {
+fn a_second_sweep_takes_the_paths_of_the_first() {
     let sweep = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 --output-dir results";
     let first = s3mq(sweep).arg("--autocommit-duration-ms=50").run();
     first.exits(0);
@@ -141,10 +141,9 @@ fn a_second_sweep_replaces_the_results_of_the_first() {
         second.read("results/summary.csv") != old_summary,
         "summary.csv is the old one",
     );
-    second.check(
-        second.files() == whole_files,
-        "the files are not the same as before",
-    );
+    let mut files = second.files();
+    files.retain(|name| !name.starts_with("results/earlier/"));
+    second.check(files == whole_files, "the files are not the same as before");
     let run = second.json("results/100.json");
     second.check(
         run["run"]["autocommit_duration_ms"] == 200,
@@ -303,11 +302,15 @@ fn the_last_row_is_what_the_raw_values_give(finished: &Finished, rate: u64) {
 
 fn the_table_has_the_row(finished: &Finished, row: &HashMap<String, String>) {
     // Counts are grouped for people.
-    let plain = finished.said().replace(',', "");
-    let found = plain.lines().any(|line| {
-        let cells: Vec<_> = line.split_whitespace().collect();
-        cells.len() > 3 && cells[..3] == [&row["rate"], &row["committed"], &row["received"]]
-    });
+    let page = finished
+        .read("benchmark-results/report.html")
+        .replace(',', "");
+    let (rate, committed) = (&row["rate"], &row["committed"]);
+    let cells = format!(
+        ">{rate}</th><td>{committed}</td><td>{committed}</td><td>{}</td>",
+        row["received"]
+    );
+    let found = page.contains(&cells);
     finished.check(
         found,
         format_args!("the table has no row for rate {}", row["rate"]),

@@ -69,7 +69,7 @@ fn a_consumer_shows_its_latency_without_knowing_the_total() {
     let producer = store.s3mq("producer --lake-path live --rate 4k --messages 200");
     producer.run().exits(0);
     let line = format!(
-        "{} consumer --lake-path live --progress",
+        "{} consumer --lake-path live --start earliest --progress",
         env!("CARGO_BIN_EXE_s3mq")
     );
     let consumer = store.reached_by(on_a_terminal(&line));
@@ -103,7 +103,10 @@ fn a_role_ends_with_a_summary_for_people() {
             "producer --rate 4k --messages 2k",
             ["Sent 2,000 of 2,000 messages in ", "Commit time: mean "],
         ),
-        ("consumer", ["Received 2,000 messages, ", "Latency"]),
+        (
+            "consumer --start earliest",
+            ["Received 2,000 messages, ", "Latency"],
+        ),
     ] {
         let line = format!(
             "stty rows 24 cols 200; {} {role} --lake-path summed",
@@ -235,7 +238,7 @@ fn progress_is_gone_when_the_answer_comes() {
 fn answers_warnings_and_errors_fit_the_terminal() {
     for (command, words) in [
         (
-            "plan --rate 100 --message-size 1000 --data-compression zstd",
+            "plan --rate 100 --message-size 1000 --payload text --data-compression zstd",
             "warning: ",
         ),
         ("plan --rate 100 --commit-interval auto", "error: "),

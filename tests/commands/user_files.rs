@@ -53,7 +53,7 @@ fn a_file_means_the_same_however_it_was_saved() {
         ),
         (
             "--prices",
-            include_str!("../../src/model/cost/tables/r2.toml"),
+            include_str!("../../src/spec/prices/tables/r2.toml"),
         ),
     ] {
         let plan = format!("plan --rate 100 --json {flag}");
@@ -83,8 +83,8 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
     let store = Store::start();
     let config =
         storage::Config::of_server(store.endpoint(), "samples", ACCESS_KEY, SECRET_KEY).unwrap();
-    let samples = storage::Store::connect(config).await.unwrap();
-    samples.admin().create_bucket().await.unwrap();
+    let samples = crate::support::common::connect(config).await;
+    s3mq_queue::command::ensure_bucket(&samples).await.unwrap();
     // The file is too large for one request.
     let large = format!("{}\n", "x".repeat(999)).repeat(9_000) + "last";
     for (key, content) in [

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, CommandFactory};
 use s3mq::cli::Cli;
-use s3mq::units::{Rate, Seconds};
+use s3mq::fuzz::{Rate, Seconds};
 use s3mq_queue::command::user_text::{path_warning, printable};
 use s3mq_queue::storage::{Backend, Config, LakePath, Overrides, Prefix};
 

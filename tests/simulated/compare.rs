@@ -152,8 +152,9 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
         r"([a-z]\w+) .* % +",
         "$1 [FIGURES] ",
     ));
+    let is_moved = |name: &String| name.starts_with("new/earlier/") && name.ends_with("/3000.json");
     second.check(
-        second.files().contains(&"new/3000.json".to_owned()),
+        second.files().iter().any(is_moved),
         "an older result is gone",
     );
 

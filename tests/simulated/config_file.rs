@@ -45,7 +45,7 @@ fn options_come_from_a_file_and_a_flag_goes_before_it() {
         .exits(0)
         .check(printed.stdout.contains("\nmessage-size = 200\n"), "a flag");
     printed.check(
-        printed.stdout.contains("\n# payload = \"text\"\n"),
+        printed.stdout.contains("\n# payload = \"random\"\n"),
         "a default is a comment",
     );
 

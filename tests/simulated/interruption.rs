@@ -5,6 +5,7 @@ use std::time::Duration;
 use s3mq_testkit::S3;
 use tokio::time::timeout;
 
+use crate::record::moved_to;
 use crate::support::harness::{Finished, s3mq};
 use crate::world;
 
@@ -35,7 +36,7 @@ async fn an_interrupted_producer_commits_what_it_has_handed_over() {
     );
 
     // The producer has ended its stream, so this consumer ends too.
-    let consumer = store.run("consumer --lake-path cut").await;
+    let consumer = store.run("consumer --start earliest --lake-path cut").await;
     consumer.exits(0);
     consumer.check(
         consumer.event("consumed")["received"] == produced["committed"],
@@ -55,7 +56,7 @@ async fn an_interrupted_consumer_leaves_a_partial_file() {
         directory.path().display()
     );
     let mut consumer = store.spawn(&format!(
-        "consumer --lake-path long {files} --log-frequency 1"
+        "consumer --start earliest --lake-path long {files} --log-frequency 1"
     ));
 
     consumer.wait_for_progress().await;
@@ -159,9 +160,10 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
                 .contains("(partial, "),
             "no figures",
         );
+        let folder = moved_to(&second);
         for (text, name) in &earlier {
             second.check(
-                second.read(name) == *text,
+                second.read(&name.replacen("out", &folder, 1)) == *text,
                 format_args!("{name} has changed"),
             );
         }
@@ -169,9 +171,8 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
         let third =
             s3mq("tune --rate 500 --duration 1 --commit-intervals 100 --quiet --output-dir out");
         let third = third.in_directory_of(&first).run();
-        let is_earlier = |name: &String| name.ends_with("partial.html");
         third.exits(0).check(
-            !third.files().iter().any(is_earlier),
+            !third.path("out/report.partial.html").exists(),
             "the earlier answer is still there",
         );
         second.failure(130)

@@ -179,7 +179,7 @@ fn a_plan_covers_all_intervals() {
 }
 
 #[test]
-fn results_with_other_intervals_are_replaced_or_left_out() {
+fn results_with_other_intervals_are_moved_or_left_out() {
     let bench = |options| format!("{ONE_RATE} --commit-interval {options}");
     let first = s3mq(&bench("200ms,300ms --repeat 2")).run();
     let own = "900ms --repeat 2 --output-dir benchmark-results/interval-mine";
@@ -202,10 +202,17 @@ fn results_with_other_intervals_are_replaced_or_left_out() {
         }
     }
 
-    for kept in ["interval-400ms/40.json", "interval-mine/2/40.json"] {
-        let file = first.path("benchmark-results").join(kept);
-        assert!(file.exists(), "{kept} is gone");
-    }
+    let files = first.files();
+    assert!(
+        files
+            .iter()
+            .any(|name| name.ends_with("/interval-400ms/40.json"))
+    );
+    assert!(
+        first
+            .path("benchmark-results/interval-mine/2/40.json")
+            .exists()
+    );
 }
 
 #[test]

@@ -30,6 +30,7 @@ mod many;
 mod mistakes;
 mod oracle;
 mod outdated;
+mod overload;
 mod pause;
 mod prefix;
 mod record;

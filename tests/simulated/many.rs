@@ -91,24 +91,6 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
 
     let said = finished.said();
     texts.push(lines_with(&said, "2 consumers:"));
-    finished.check(
-        said.contains("processes at rate 600; each consumer receives all messages of its table:"),
-        "the table of the processes has no heading",
-    );
-    for name in [
-        "producer 3 of 3",
-        "producers",
-        "consumer 2 of 2",
-        "consumers",
-    ] {
-        let row = said
-            .lines()
-            .find(|line| line.trim_start().starts_with(&format!("{name} ")));
-        finished.check(
-            row.is_some(),
-            format_args!("the table of the processes has no {name}"),
-        );
-    }
 
     // The combined log and the consumers' own logs have the same messages, so they can't be merged.
     let [whole, first, second] = ["600", "600.consumer-1", "600.consumer-2"]
@@ -123,13 +105,10 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     // A rerun with fewer consumers leaves no files of the earlier consumers.
     let again = finished.then(BENCH);
     again.exits(0);
+    let is_left = |name: &String| name.contains("consumer-") && !name.contains("/earlier/");
     again.check(
-        !again.files().iter().any(|name| name.contains("consumer-")),
+        !again.files().iter().any(is_left),
         "files of the first sweep",
-    );
-    again.check(
-        !again.said().contains("processes at rate"),
-        "a table of one producer and one consumer",
     );
 
     snapshot!(texts);
@@ -181,21 +160,37 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
     let consumers = ["600.consumer-1", "600.consumer-2", "600.consumer-3"];
     finished.check(due_us(&finished, &consumers) == schedule, "due times");
+}
 
-    let said = finished.said();
-    for (number, messages) in (1..).zip(&committed) {
-        let name = format!("producer {number} of 3 ");
-        let row = said
-            .lines()
-            .find(|line| line.trim_start().starts_with(&name));
-        let has_its_load = |row: &str| {
-            row.split_whitespace()
-                .any(|field| field == messages.to_string())
-        };
-        finished.check(
-            row.is_some_and(has_its_load),
-            format_args!("{messages} messages of {name}"),
-        );
+#[test]
+fn a_hot_key_of_the_payload_file_loads_one_producer_and_one_consumer() {
+    let mut orders = String::new();
+    for id in 0..100 {
+        let customer = if id < 90 { 0 } else { id };
+        orders += &format!("{{\"id\":{id},\"customer\":\"c{customer}\"}}\n");
+    }
+    let schema = r#"{"type":"struct","fields":[
+        {"name":"id","type":"long"},{"name":"customer","type":"string"}]}"#;
+
+    for rows in ["", "--schema=schema.json"] {
+        let bench = s3mq(&format!("{BENCH} {rows}"))
+            .args(["--payload-file=orders.jsonl", "--key=customer"])
+            .args(["--producers=2", "--partition-by=key"])
+            .args(["--subscription=s", "--subscription-type=key_shared"])
+            .arg("--consumers=2");
+        std::fs::write(bench.path("orders.jsonl"), &orders).unwrap();
+        std::fs::write(bench.path("schema.json"), schema).unwrap();
+
+        let finished = bench.run();
+
+        let file = finished.exits(0).result(600);
+        assert_eq!(file["run"]["key_stats"]["count"], 11);
+        let committed = counts(&file["result"]["producers"], "committed");
+        let received = counts(&file["result"]["consumers"], "received");
+        for loads in [committed, received] {
+            assert_eq!(loads.iter().sum::<u64>(), 1_200);
+            assert!(loads.iter().any(|&load| load >= 1_080), "{loads:?}");
+        }
     }
 }
 

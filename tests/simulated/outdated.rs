@@ -1,4 +1,5 @@
-//! Results that are outdated, because a later bench in their directory finished no rate.
+//! Results that are outdated, because a later bench in their directory finished no rate. Only
+//! releases before 0.2.0 left their results there.
 
 use std::fs;
 
@@ -12,10 +13,22 @@ fn run_after(earlier: &Finished, command: &str) -> Finished {
     s3mq(command).in_directory_of(earlier).run()
 }
 
-/// Runs a bench that is interrupted in its first rate.
+/// Runs a bench in `new` that is interrupted in its first rate, and leaves the earlier results in
+/// place, as an older release does.
 fn interrupt_after(earlier: &Finished, command: &str) {
     let bench = s3mq(command).in_directory_of(earlier);
     bench.env("SIMULATION_SIGTERM_AT", "1").run().exits(130);
+
+    let mut moved = fs::read_dir(earlier.path("new/earlier")).unwrap();
+    let moved = moved.next().unwrap().unwrap().path();
+    fs::rename(
+        earlier.path("new/bench.partial"),
+        moved.join("bench.partial"),
+    )
+    .unwrap();
+    fs::rename(moved, earlier.path("moved")).unwrap();
+    fs::remove_dir_all(earlier.path("new")).unwrap();
+    fs::rename(earlier.path("moved"), earlier.path("new")).unwrap();
 }
 
 fn prints(command: &Finished, words: &str) -> bool {
@@ -45,40 +58,42 @@ fn outdated_results_fail_a_gate_only_as_its_new_side() {
 }
 
 #[test]
-fn a_refused_bench_takes_back_only_its_own_mark() {
-    let bench = format!("{BENCH} --output-dir new --rate");
-    let first = s3mq(&format!("{bench} 100")).run();
-    first.exits(0);
-    // A bench finds this file in its way only after it has marked the results.
-    fs::write(first.path("new/200.csv"), "a file of the user").unwrap();
+fn a_gate_fails_if_the_new_bench_has_finished_no_rate() {
+    let bench = format!("{BENCH} --rate 100 --repeat 5 --output-dir");
+    let first = s3mq(&format!("{bench} old")).run();
+    run_after(first.exits(0), &format!("{bench} new")).exits(0);
 
-    run_after(&first, &format!("{bench} 200")).exits(2);
-    let report = run_after(&first, "report new");
-    report
-        .exits(0)
-        .check(!prints(&report, WARNING), "the mark has stayed");
+    let interrupted = s3mq(&format!("{bench} new")).in_directory_of(&first);
+    interrupted
+        .env("SIMULATION_SIGTERM_AT", "1")
+        .run()
+        .exits(130);
 
-    interrupt_after(&first, &format!("{bench} 100"));
-    run_after(&first, &format!("{bench} 200")).exits(2);
-    let report = run_after(&first, "report new");
-    report.exits(0).check(
-        prints(&report, "delete new/bench.partial"),
-        "the earlier mark is gone",
-    );
+    run_after(&first, "compare old new --fail-on p50>50%").exits(2);
 }
 
 #[test]
-fn a_bench_that_is_refused_while_it_connects_takes_back_its_mark() {
+fn a_bench_that_finds_a_file_in_its_way_moves_nothing() {
+    let bench = format!("{BENCH} --output-dir new --rate");
+    let first = s3mq(&format!("{bench} 100")).run();
+    fs::write(first.exits(0).path("new/200.csv"), "a file of the user").unwrap();
+    let files = first.files();
+
+    let refused = run_after(&first, &format!("{bench} 200"));
+
+    assert_eq!(refused.exits(2).files(), files);
+}
+
+#[test]
+fn a_bench_that_is_refused_while_it_connects_puts_the_results_back() {
     let bench = format!("{BENCH} --output-dir new --rate 100");
     let first = s3mq(&bench).run();
-    first.exits(0);
+    let files = first.exits(0).files();
 
-    // A bench on the embedded store reads this variable only after it has marked the results.
+    // A bench on the embedded store reads this variable only after it has moved the results.
     let refused = s3mq(&bench).in_directory_of(&first);
-    refused.env("AWS_CHECKSUM_ALGORITHM", "none").run().exits(2);
+    let refused = refused.env("AWS_CHECKSUM_ALGORITHM", "none").run();
 
-    let report = run_after(&first, "report new");
-    report
-        .exits(0)
-        .check(!prints(&report, WARNING), "the mark has stayed");
+    assert_eq!(refused.exits(2).files(), files);
+    assert!(!refused.path("new/earlier").exists());
 }

@@ -109,51 +109,85 @@ fn only_the_second_sets_regression_marks_a_comparison() {
     unchanged.check(unchanged.stdout.starts_with("**✗"), "the mark");
 }
 
-#[test]
-fn a_command_replaces_only_the_files_that_it_announces() {
-    let announcements = [
-        "capacity --max-rate 40",
-        "tune --rate 40 --commit-intervals 200",
-        "bench --rate 40 --commit-interval 200ms,1s",
-        "bench --rate 40 --repeat 2",
-        "bench --rate 40",
-    ]
-    .map(|command| {
-        let first = s3mq(&format!("{BENCH} --rates 20,40 --output-dir out")).run();
-        let before = first.read("out/20.json");
-        let second = first.then(&format!("{command} --duration 2 --quiet --output-dir out"));
-        assert_eq!(second.exits(0).read("out/20.json"), before);
-        lines_with(&second.stdout, "replace")
-    });
-    snapshot!(announcements);
+/// The folder to which a command says that it has moved the earlier results.
+#[track_caller]
+pub(crate) fn moved_to(command: &Finished) -> String {
+    let said = command.stdout.split_once("moved the earlier results to");
+    command.check(said.is_some(), "it has moved nothing");
+    let mut words = said.unwrap().1.split_whitespace();
+    words.next().unwrap().to_owned()
 }
 
 #[test]
-fn a_bench_names_the_results_with_other_settings_that_stay() {
-    let modelled = "--store-model s3-standard";
-    for (earlier, leftovers) in [
-        (format!("--rates 20,40 {modelled}"), Some("out: 20.*;")),
-        (format!("--rate 40 {modelled}"), None),
-        ("--rates 20,40".to_owned(), None),
-        (
-            format!("--rate 40 --repeat 2 {modelled}"),
-            Some("out: 1/40.*, 2/40.*;"),
-        ),
-    ] {
-        let first = s3mq(&format!("{BENCH} {earlier} --output-dir out")).run();
-        let files = first.exits(0).files();
+fn a_command_moves_the_results_of_an_earlier_one_whole() {
+    let commands = [
+        "bench --rates 20,40",
+        "capacity --max-rate 40",
+        "tune --rate 40 --commit-intervals 200",
+        "bench --rate 40 --commit-interval 200ms,1s --repeat 2",
+        "bench --rate 40 --repeat 2",
+        "bench --rate 40",
+    ];
+    let options = "--duration 2 --quiet --output-dir out";
+    let mut earlier = s3mq(&format!("bench --rate 60 {options}")).run();
+    for command in commands {
+        let headline = earlier.exits(0).marked_headline();
+        let mut contents = Vec::new();
+        for file in earlier.files() {
+            if file.starts_with("out/") && !file.starts_with("out/earlier/") {
+                contents.push((earlier.read(&file), file));
+            }
+        }
 
-        let second = first.then(&format!("{BENCH} --rate 40 --output-dir out"));
+        let later = earlier.then(&format!("{command} {options}"));
 
-        let warning = second.exits(0).stderr.split_once("other settings stay in ");
-        let is_right = match (warning, leftovers) {
-            (Some((_, named)), Some(leftovers)) => named.starts_with(leftovers),
-            (warning, leftovers) => warning.is_none() && leftovers.is_none(),
-        };
-        second.check(is_right, format_args!("after {earlier}: {leftovers:?}"));
-        let remaining = second.files();
-        let has_all = files.iter().all(|file| remaining.contains(file));
-        second.check(has_all, "nothing is deleted");
+        let folder = moved_to(&later);
+        for (content, file) in contents {
+            assert_eq!(later.read(&file.replacen("out", &folder, 1)), content);
+        }
+        let report = later.then(&format!("report {folder}"));
+        assert_eq!(report.marked_headline(), headline, "before {command}");
+        let report = later.then("report out");
+        assert_eq!(report.marked_headline(), later.marked_headline());
+        assert_eq!(report.complaints(), [""; 0]);
+        earlier = later;
+    }
+}
+
+#[test]
+fn a_moved_folder_is_a_baseline_but_never_a_repetition() {
+    let command = format!("{BENCH} --rate 40 --output-dir out");
+    let first = s3mq(&command).run();
+    let folder = moved_to(&first.then(&command));
+
+    first
+        .then(&format!("{command} --baseline {folder}"))
+        .exits(0);
+
+    first.then("report out/earlier").exits(2);
+}
+
+#[test]
+fn the_figures_of_an_interrupted_bench_are_moved_too() {
+    let command = "bench --rate 40 --duration 20 --commit-interval 200ms --quiet";
+    let interrupted = s3mq(command).env("SIMULATION_SIGTERM_AT", "10").run();
+    let headline = interrupted.exits(130).marked_headline();
+
+    let folder = moved_to(&interrupted.then(command));
+
+    let report = interrupted.then(&format!("report {folder}"));
+    assert_eq!(report.exits(0).marked_headline(), headline);
+}
+
+#[test]
+fn resuming_moves_nothing() {
+    for kill_at in ["1", "3"] {
+        let command = format!("{BENCH} --rates 20,40");
+        let killed = s3mq(&command).env("SIMULATION_SIGKILL_AT", kill_at).run();
+
+        let resumed = killed.then(&format!("{command} --resume"));
+
+        assert!(!resumed.exits(0).path("benchmark-results/earlier").exists());
     }
 }
 
@@ -258,10 +292,8 @@ fn a_loss_outlasts_the_results_beside_it() {
     bench.then(&format!("{BENCH} --rate 20 --resume")).exits(3);
 
     let anew = bench.then(&format!("{BENCH} --rate 20"));
-    anew.exits(0).check(
-        anew.stderr.contains("lost messages, and will be replaced"),
-        "the warning",
-    );
+    let moved = bench.then(&format!("report {}", moved_to(anew.exits(0))));
+    assert!(moved.verdict().contains("messages were lost"));
 
     let varied = with_faults(
         &format!("{sweep} --vary producers=1,2"),
@@ -296,7 +328,7 @@ fn the_flag_repeat_overrides_resume_in_a_file() {
     let second = first.then(&format!("{command} --config job.toml"));
     second
         .exits(0)
-        .check(second.stdout.contains("will replace"), "new runs");
+        .check(second.stdout.contains("moved the earlier"), "new runs");
 }
 
 #[test]
@@ -425,4 +457,49 @@ fn a_copy_with_the_files_of_an_earlier_moment_reads_as_finished() {
 
     assert_eq!(report.marked_headline(), bench.marked_headline());
     assert_eq!(report.complaints(), [""; 0]);
+}
+
+#[test]
+fn a_report_replaces_a_file_of_the_user_only_if_they_name_it() {
+    let bench = s3mq(&format!("{BENCH} --rate 20")).run();
+    fs::write(bench.path("report.html"), "the only copy").unwrap();
+
+    let refused = bench.then("report");
+
+    refused.exits(2).complains(&["report.html", "--output"]);
+    assert_eq!(bench.read("report.html"), "the only copy");
+    bench.then("report --output report.html").exits(0);
+    bench.then("report").exits(0);
+}
+
+/// From the third second on, no data file is found, and the consumer gives up before the end.
+const VANISHING_FILES: &str = "[[rule]]\nafter = 3\nmethod = 'GET'\nkey = '*.parquet'\naction = 'status'\nstatus = 404\n\
+     code = 'NoSuchKey'";
+
+#[test]
+fn a_count_of_losses_that_may_be_too_low_says_so() {
+    let command = "bench --rate 200 --duration 20 --commit-interval 100ms --quiet \
+                   --drain-timeout-seconds 2 --faults faults.toml";
+
+    let bench = with_faults(command, VANISHING_FILES);
+
+    let summary = &bench.exits(3).rows("summary.csv")[0];
+    assert_eq!(summary["lost_is_incomplete"], "true");
+    let said = bench.stdout.to_lowercase().replace(',', "");
+    let count = format!("at least {} committed messages", summary["lost"]);
+    bench.check(said.contains(&count), count);
+}
+
+#[test]
+fn a_consumer_reports_a_loss_before_it_ends() {
+    let command = "bench --rate 200 --duration 60 --commit-interval 100ms --warmup-seconds 30 \
+                   --quiet --faults faults.toml";
+    let bench = s3mq(command).env("SIMULATION_SIGTERM_AT", "25");
+    fs::write(bench.path("faults.toml"), VANISHING_FILES).unwrap();
+
+    // In the warm-up, the bench waits for no final report.
+    let bench = bench.run();
+
+    let record = bench.exits(130).json("benchmark-results/bench.partial");
+    assert_eq!(record["sweeps"][0]["runs"][0]["state"], "lost");
 }

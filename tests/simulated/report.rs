@@ -33,7 +33,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
         "<b>$400</b>",
         "objective: p50 &lt; 60 s",
         "best case about",
-        "in production, after a month",
+        "objects, after a month",
     ] {
         report.check(page.contains(words), words);
     }
@@ -43,7 +43,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
             .as_f64()
             .unwrap();
         report.check(
-            page.contains(&format!("{:.1} ", p99_us / 1e3)),
+            page.contains(&format!("{:.0} ms", p99_us / 1e3)),
             format_args!("p99 of {rate}"),
         );
     }

@@ -30,7 +30,7 @@ async fn a_rate_times_its_seconds_is_rounded_once() {
         );
 
         let consumed = store
-            .run(&format!("consumer --lake-path at/{rate}"))
+            .run(&format!("consumer --start earliest --lake-path at/{rate}"))
             .await
             .exits(0)
             .event("consumed");
@@ -49,7 +49,7 @@ async fn a_consumer_whose_messages_never_come_gives_up_and_says_how_many_did() {
     // The only stream has ended. The consumer waits for other streams until the table has been
     // quiet for too long.
     let consumer = store
-        .run("consumer --lake-path few --expected-messages 50 --drain-timeout-seconds 1")
+        .run("consumer --start earliest --lake-path few --expected-messages 50 --drain-timeout-seconds 1")
         .await;
     let consumed = consumer.event("consumed");
     consumer.check(
@@ -59,7 +59,7 @@ async fn a_consumer_whose_messages_never_come_gives_up_and_says_how_many_did() {
     consumer.check(consumed["received"] == 30, "the event says otherwise");
 
     let of_two = store
-        .run("consumer --lake-path few --producers 2 --drain-timeout-seconds 1")
+        .run("consumer --start earliest --lake-path few --producers 2 --drain-timeout-seconds 1")
         .await;
     snapshot!([consumer.failure(1), of_two.failure(1)]);
 }
@@ -268,7 +268,7 @@ async fn an_end_while_another_producer_sends_is_no_success() {
     let sent = end(short).await;
 
     // A producer counts as sending for ten of these intervals.
-    let consumer = "consumer --lake-path two --autocommit-duration-ms 10000";
+    let consumer = "consumer --start earliest --lake-path two --autocommit-duration-ms 10000";
     let directory = tempfile::tempdir().unwrap();
     let ended = store
         .run(&format!(
@@ -325,34 +325,4 @@ async fn a_bench_that_another_producer_sends_to_is_no_success() {
             .any(|name| name == "200.json"),
         "it has a result",
     );
-}
-
-#[s3mq_testkit::test]
-async fn a_second_number_ends_a_producer_that_watches_its_input() {
-    let store = world::start(S3::default()).await;
-    for (flag, messages) in [("--exit-on-stdin-eof", 150), ("", 500)] {
-        let mut producer = store.spawn(&format!(
-            "producer --lake-path ends --rate 100 --messages 500 --start-on-stdin {flag}"
-        ));
-        producer.wait_for_event("ready", |_| true).await;
-        let start_us = s3mq_clock::wall_us();
-        producer.write(&format!("{start_us}\n150\n")).await;
-
-        let produced = producer.finish().await.exits(0).event("produced");
-        assert_eq!(produced["planned"], messages);
-        assert_eq!(produced["committed"], messages);
-    }
-}
-
-#[s3mq_testkit::test]
-async fn a_consumer_that_watches_its_input_does_not_warn_of_older_messages() {
-    let store = world::start(S3::default()).await;
-    store
-        .run("producer --lake-path used --rate 100 --duration 3s")
-        .await
-        .exits(0);
-    let consumer = store
-        .run("consumer --lake-path used --quiet --exit-on-stdin-eof")
-        .await;
-    assert_eq!(consumer.exits(0).stderr, "");
 }

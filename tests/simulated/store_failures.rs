@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::storage::{Config, Store};
+use s3mq_queue::storage::Config;
 use s3mq_testkit::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 use tempfile::{TempDir, tempdir};
 use tokio::time::{sleep, timeout};
@@ -35,7 +35,7 @@ async fn permanent_errors_fail_fast() {
     ] {
         let config = Config::of_server(&server.endpoint(), bucket, access_key, secret_key).unwrap();
         let store = TestStore {
-            store: Store::connect(config).await.unwrap(),
+            store: crate::support::common::connect(config).await,
             server: None,
         };
 

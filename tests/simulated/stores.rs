@@ -37,8 +37,8 @@ async fn a_download_that_is_too_slow_names_both_deadlines() {
         .run("producer --lake-path queue --rate max --messages 2000 --message-size 1000")
         .await
         .exits(0);
-    let consumer =
-        "consumer --lake-path queue --request-timeout-seconds 1 --retry-timeout-seconds 3";
+    let consumer = "consumer --lake-path queue --start earliest --request-timeout-seconds 1 \
+         --retry-timeout-seconds 3";
     let error = lines_with(&store.run(consumer).await.exits(1).stderr, "error: ");
     snapshot!([masked(
         &error,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use s3mq_seam::Child;
 use s3mq_testkit::{S3, process};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader};
 use tokio::time::timeout;
 
 use crate::support::common::TestStore;
@@ -50,7 +50,7 @@ impl TestStore {
         Running {
             command: words.join(" "),
             child: started.child,
-            stdin: started.stdin.unwrap(),
+            _stdin: started.stdin.unwrap(),
             stdout: Output::new(started.stdout.unwrap()),
             stderr: Output::new(started.stderr.unwrap()),
         }
@@ -66,7 +66,8 @@ impl TestStore {
 pub(crate) struct Running {
     command: String,
     child: Box<dyn Child>,
-    stdin: Box<dyn AsyncWrite + Send + Unpin>,
+    /// Stays open for as long as the process runs.
+    _stdin: Box<dyn AsyncWrite + Send + Unpin>,
     stdout: Output,
     stderr: Output,
 }
@@ -89,11 +90,6 @@ impl Running {
     pub(crate) async fn wait_for_progress(&mut self) {
         self.wait_for_event("progress", |event| event["messages"].as_u64() > Some(0))
             .await;
-    }
-
-    /// Writes to standard input, which stays open.
-    pub(crate) async fn write(&mut self, text: &str) {
-        self.stdin.write_all(text.as_bytes()).await.unwrap();
     }
 
     /// Sends SIGTERM.

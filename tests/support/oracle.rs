@@ -72,18 +72,14 @@ impl Results {
         let rows = fs::read_to_string(self.path(&format!("{rate}.csv"))).unwrap();
         assert_eq!(rows, "time_from_start,p50,p75,p85,p95,p99\n");
 
+        // The first two cells of the answer's row are the p50 and the p99.
         let mut table = self
             .stdout
             .lines()
-            .skip_while(|line| !(line.starts_with("rate/s") && line.contains("sent")));
-        let table_row = table
-            .find(|line| line.trim_start().starts_with(&format!("{rate} ")))
-            .unwrap();
-        let empty_cells = table_row
-            .split_whitespace()
-            .filter(|cell| *cell == "-")
-            .count();
-        assert!(empty_cells >= 6, "{}", self.stdout);
+            .skip_while(|line| !line.contains("verdict"));
+        let row = table.nth(1).unwrap();
+        let latencies: Vec<_> = row.split_whitespace().take(2).collect();
+        assert_eq!(latencies, ["-", "-"], "{}", self.stdout);
 
         self.agree_with_the_oracle(&[rate]);
         self.are_of_the_schema();

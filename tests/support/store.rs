@@ -171,3 +171,16 @@ fn key_of(file: &Path) -> Option<String> {
     let metadata: Value = serde_json::from_slice(header).ok()?;
     metadata["key"].as_str().map(str::to_owned)
 }
+
+impl Store {
+    /// Opens the queue at `path` with the library.
+    pub(crate) async fn queue(&self, path: &str) -> s3mq_queue::Queue {
+        s3mq_queue::Queue::builder(&format!("s3://s3mq/{path}"))
+            .option("endpoint_url", self.endpoint())
+            .option("access_key_id", ACCESS_KEY)
+            .option("secret_access_key", SECRET_KEY)
+            .open()
+            .await
+            .unwrap()
+    }
+}

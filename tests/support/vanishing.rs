@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::{Lake, make_checkpoint};
+use s3mq_queue::Queue;
 
 use super::common::TestStore;
 use super::common::streams::*;
@@ -17,7 +17,7 @@ pub(crate) trait Role {
     async fn ended(self) -> Finished;
 }
 
-fn start_role<R: Role>(store: &TestStore, lake: &Lake, arguments: &str) -> R {
+fn start_role<R: Role>(store: &TestStore, lake: &Queue, arguments: &str) -> R {
     R::start(store, &format!("{arguments} --lake-path {}", prefix(lake)))
 }
 
@@ -38,14 +38,14 @@ pub(crate) async fn consumers_at_a_gap<R: Role>(store: &TestStore) -> Vec<String
     let lake = lake(store, "gap-and-giving-up");
     send_each(&lake, 5).await;
     // The checkpoint lets a consumer open the table in spite of the gap.
-    let (_requests, result) = make_checkpoint(&lake, 5, Default::default()).await;
+    let (_requests, result) = lake.make_checkpoint(5, Default::default()).await;
     result.unwrap();
     clean(store, &lake, 3..4).await;
 
     let mut transcripts = Vec::new();
     // By itself, the consumer would list the log only after ten seconds.
     for arguments in [
-        "consumer --drain-timeout-seconds 0.5",
+        "consumer --start earliest --drain-timeout-seconds 0.5",
         "consumer --drain-timeout-seconds 0.5 --expected-messages 1000",
         // This consumer starts at the gap and receives nothing, so the wait timeout applies.
         "consumer --wait-timeout-seconds 0.5 --start 3",

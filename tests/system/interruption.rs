@@ -185,6 +185,27 @@ fn ctrl_c_on_a_terminal_reaches_the_whole_group_and_ends_the_bench_the_same() {
     snapshot!([sweep.ends_in_order().failure(130)]);
 }
 
+/// A service manager signals all processes of its service.
+#[test]
+fn a_signal_to_the_bench_and_its_roles_keeps_the_figures_so_far() {
+    let sweep = Sweep::in_its_second_rate();
+    sweep.bench.signal(Signal::TERM);
+    sweep.consumer.signal(Signal::TERM);
+    sweep.producer.signal(Signal::TERM);
+
+    let finished = sweep.ends_in_order();
+
+    let partial = finished
+        .exits(130)
+        .json("benchmark-results/400.json.partial");
+    let result = &partial["result"];
+    assert_eq!(result["consumer"]["ended"], "end_of_stream");
+    assert_eq!(
+        result["consumer"]["received"],
+        result["producer"]["committed"]
+    );
+}
+
 #[test]
 fn a_killed_bench_leaves_no_child_and_keeps_what_was_finished() {
     let sweep = Sweep::in_its_second_rate();
@@ -287,22 +308,19 @@ fn a_killed_bench_leaves_no_stopped_child_either() {
 
 #[test]
 fn an_orphan_that_is_stuck_says_that_its_input_was_closed() {
-    // The consumer can't end in order, because its standard output is full.
+    // The server can't end in order, because its standard output is full.
     let (mut full, _unread) = UnixStream::pair().unwrap();
     full.set_nonblocking(true).unwrap();
     while full.write(&[0; 4096]).is_ok() {}
     full.set_nonblocking(false).unwrap();
 
     let store = Store::start();
-    let output = with_streams(
-        &store,
-        "consumer --lake-path queue --exit-on-stdin-eof --quiet",
-    )
-    .stdin(Stdio::null())
-    .stdout(OwnedFd::from(full))
-    .stderr(Stdio::piped())
-    .output()
-    .unwrap();
+    let output = with_streams(&store, "serve --listen 127.0.0.1:0 --exit-on-stdin-eof")
+        .stdin(Stdio::null())
+        .stdout(OwnedFd::from(full))
+        .stderr(Stdio::piped())
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(130));
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(

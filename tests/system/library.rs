@@ -5,11 +5,11 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use object_store::ObjectStoreExt;
 use s3mq_clock::Anchor;
-use s3mq_queue::storage::{Backend, Config, Overrides, Store};
-use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Maintained, Producer, ProducerEpoch, ProducerOptions,
-    Received, RetentionOptions, Start, maintain,
+use s3mq_queue::command::{
+    Batch, ProducerEpoch, ProducerOptions, Received, RetentionOptions, Start,
 };
+use s3mq_queue::storage::{Backend, Config, Overrides, Store};
+use s3mq_queue::{Maintained, Queue};
 use s3mq_server::{Faults, Server};
 
 use crate::support::common::TestStore;
@@ -26,42 +26,38 @@ on_every_store!(
 
 /// Sends batches of ten messages, each a commit of its own, that are not old before an hour has
 /// passed.
-async fn send_fresh(lake: &Lake, batches: usize) -> ProducerEpoch {
+async fn send_fresh(lake: &Queue, batches: usize) -> ProducerEpoch {
     let now = Anchor::now().to_string();
     let (wall_us, rest) = now.split_once(':').unwrap();
     let ahead = format!("{}:{rest}", wall_us.parse::<i64>().unwrap() + 3_600_000_000)
         .parse()
         .unwrap();
-    let options = ProducerOptions {
-        anchor: ahead,
-        checkpoint_interval: 0,
-        ..ProducerOptions::default()
-    };
-    let mut producer = Producer::open(lake, options).await.unwrap();
+    let mut options = ProducerOptions::default();
+    options.anchor = ahead;
+    options.checkpoint_interval = 0;
+    let mut producer = open_with(lake, options).await.unwrap();
     for batch in 0..batches {
         producer
             .append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}"))))
             .await
             .unwrap();
     }
-    let by = producer.epoch();
-    producer.finish().await.unwrap();
+    let by = producer.epoch;
+    producer.close().await.unwrap();
     by
 }
 
 /// Sends batches of ten messages, each a commit of its own, whose files have the names of a group
 /// commit.
-async fn send_announced(lake: &Lake, batches: usize) -> ProducerEpoch {
+async fn send_announced(lake: &Queue, batches: usize) -> ProducerEpoch {
     let (notices, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let options = ProducerOptions {
-        notices: Some(notices),
-        group_commit: Some(SECOND / 50),
-        ..ProducerOptions::default()
-    };
-    let mut producer = Producer::open(lake, options).await.unwrap();
+    let mut options = ProducerOptions::default();
+    options.notices = Some(notices);
+    options.group_commit = Some(SECOND / 50);
+    let mut producer = open_with(lake, options).await.unwrap();
     append_one_by_one(&mut producer, &mut told, batches).await;
-    let by = producer.epoch();
-    producer.finish().await.unwrap();
+    let by = producer.epoch;
+    producer.close().await.unwrap();
     by
 }
 
@@ -78,7 +74,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
         retention: 3 * SECOND,
         ..a_second()
     };
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    let mut consumer = lake.consumer_with(options()).await.unwrap();
     let old = send_announced(&lake, 6).await;
     let beside = format!("{}/part-of-somebody-else.parquet", prefix(&lake)).into();
     put(store, &beside, "not ours").await;
@@ -92,17 +88,17 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     tokio::time::sleep(4 * SECOND).await;
     let fresh = send_fresh(&lake, 3).await;
 
-    let first = maintain(&lake, &three_seconds).await.unwrap();
+    let first = lake.maintain(&three_seconds).await.unwrap();
     assert_eq!(first.expired_files, 6);
     assert_eq!(first.deleted_log_files, 0);
     assert_eq!(first.deleted_data_files, 0);
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
     // Nothing is gone for whoever follows the log.
-    let mut late = Consumer::open(&lake, options()).await.unwrap();
+    let mut late = lake.consumer_with(options()).await.unwrap();
     assert_eq!(receive(&mut late, 2).await.0[&old].len(), 60);
 
     tokio::time::sleep(4 * SECOND).await;
-    let second = maintain(&lake, &three_seconds).await.unwrap();
+    let second = lake.maintain(&three_seconds).await.unwrap();
     assert_eq!(second.expired_files, 0);
     assert_eq!(
         second.deleted_data_files, 7,
@@ -120,7 +116,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     assert!(store.store.objects().head(&beside).await.is_ok());
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
 
-    let third = maintain(&lake, &three_seconds).await.unwrap();
+    let third = lake.maintain(&three_seconds).await.unwrap();
     assert_eq!(
         Maintained {
             requests: Default::default(),
@@ -138,7 +134,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     assert_eq!(messages[&more].len(), 20);
 
     // A later consumer finds a log that begins later, and gets all that the log still has.
-    let mut late = Consumer::open(&lake, options()).await.unwrap();
+    let mut late = lake.consumer_with(options()).await.unwrap();
     assert!(late.first_version() > 8, "{}", late.first_version());
     loop {
         match next(&mut late).await.unwrap() {
@@ -148,12 +144,10 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
         }
     }
 
-    let too_early = ConsumerOptions {
-        start: Start::Version(3),
-        ..options()
-    };
-    let error = Consumer::open(&lake, too_early).await.unwrap_err();
-    assert!(error.is_loss(), "{error}");
+    let mut too_early = options();
+    too_early.start = Start::Version(3);
+    let error = lake.consumer_with(too_early).await.unwrap_err();
+    assert_eq!(error.kind(), s3mq_queue::ErrorKind::Broken, "{error}");
     assert!(error.to_string().contains("longer retention"), "{error}");
 }
 
@@ -185,13 +179,13 @@ async fn cut_off_after(store: &TestStore, request: u64) -> (Server, Store) {
         "MINIO_S3_ENDPOINT" => Some(proxy.endpoint()),
         name => variable(name),
     });
-    let store = Store::connect(config.unwrap()).await.unwrap();
+    let store = crate::support::common::connect(config.unwrap()).await;
     (proxy, store)
 }
 
 /// Prepares tables on which a round has work of every kind.
-async fn prepare(lakes: &[Lake]) {
-    let each = |work: fn(Lake) -> BoxFuture<'static, ()>| async move {
+async fn prepare(lakes: &[Queue]) {
+    let each = |work: fn(Queue) -> BoxFuture<'static, ()>| async move {
         stream::iter(lakes.iter().cloned().map(work).collect::<Vec<_>>())
             .buffer_unordered(8)
             .collect::<()>()
@@ -212,7 +206,7 @@ async fn prepare(lakes: &[Lake]) {
     .await;
     each(|lake| {
         Box::pin(async move {
-            maintain(&lake, &a_second()).await.unwrap();
+            lake.maintain(&a_second()).await.unwrap();
         })
     })
     .await;
@@ -227,14 +221,14 @@ async fn prepare(lakes: &[Lake]) {
 async fn a_round_that_is_cut_off_after_any_request_leaves_a_whole_table(store: &TestStore) {
     let place = prefix(&lake(store, "cut-off"));
     let lake =
-        |name: u64| Lake::new(&store.store, format!("{place}/{name}").parse().unwrap()).unwrap();
+        |name: u64| Queue::at(&store.store, format!("{place}/{name}").parse().unwrap()).unwrap();
     let round = RetentionOptions {
         compact: true,
         ..a_second()
     };
     prepare(&[lake(0)]).await;
 
-    let whole = maintain(&unhedged(&lake(0)), &round).await.unwrap();
+    let whole = unhedged(&lake(0)).maintain(&round).await.unwrap();
     assert_eq!(whole.expired_files, 2, "{whole:?}");
     assert_eq!(whole.compacted_files, 3, "{whole:?}");
     assert_eq!(whole.deleted_data_files, 2, "{whole:?}");
@@ -244,10 +238,10 @@ async fn a_round_that_is_cut_off_after_any_request_leaves_a_whole_table(store: &
     let requests = whole.requests.total() + 10;
     let lakes: Vec<_> = (1..=requests).map(lake).collect();
     prepare(&lakes).await;
-    let cut = async |(request, lake): (u64, &Lake)| {
+    let cut = async |(request, lake): (u64, &Queue)| {
         let (_proxy, cut_off) = cut_off_after(store, request).await;
-        let through = Lake::new(&cut_off, prefix(lake).parse().unwrap()).unwrap();
-        let failed = u64::from(maintain(&through, &round).await.is_err());
+        let through = Queue::at(&cut_off, prefix(lake).parse().unwrap()).unwrap();
+        let failed = u64::from(through.maintain(&round).await.is_err());
         free_the_lease(store, &prefix(lake)).await;
         failed
     };
@@ -274,19 +268,19 @@ print(sorted(counts))
 "#
     );
     assert_eq!(run_python(store, &place, &script).trim(), "[40, 60]");
-    let follow = async |lake: &Lake| {
+    let follow = async |lake: &Queue| {
         // Whoever follows the log finds all that is left of it, before the next round and after it.
         for _ in 0..2 {
-            let mut consumer = Consumer::open(lake, options()).await.unwrap();
-            consumer.ask();
-            while let Some(received) = consumer.next_or_nothing().await.unwrap() {
+            let mut consumer = lake.consumer_with(options()).await.unwrap();
+            consumer.check_log();
+            while let Some(received) = consumer.receive_stamped().await.unwrap() {
                 assert!(
                     !matches!(received, Received::Lost(_)),
                     "{}: {received:?}",
-                    lake.describe()
+                    lake.url()
                 );
             }
-            maintain(lake, &round).await.unwrap();
+            lake.maintain(&round).await.unwrap();
         }
     };
     stream::iter(&lakes).for_each_concurrent(4, follow).await;

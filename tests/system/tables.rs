@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
-use s3mq_queue::make_checkpoint;
 
 use crate::snapshot_of_every_store;
 use crate::support::common::streams::*;
@@ -34,7 +33,7 @@ async fn a_stopped_process_is_told_what_is_gone_and_exits_with_3(store: &TestSto
     waitpid(Pid::from_raw(consumer.pid() as i32), WaitOptions::UNTRACED).unwrap();
 
     append_one_by_one(&mut producer, &mut committed, 50).await;
-    make_checkpoint(&lake, 100, Default::default())
+    lake.make_checkpoint(100, Default::default())
         .await
         .1
         .unwrap();

@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::Parser;
 use s3mq::cli::storage::{BackendArg, StorageArgs};
 use s3mq::cli::{Failure, VERSION};
-use s3mq::config::MessageArgs;
-use s3mq::producer::MAX_BATCH_BYTES;
-use s3mq::units::{Rate, Seconds, parse_ms};
+use s3mq::layers::MAX_BATCH_BYTES;
+use s3mq::layers::{MessageArgs, StoredProducerArgs};
+use s3mq::layers::{Rate, Seconds, parse_ms};
 use s3mq_queue::storage::Prefix;
 
 use super::job::Layer;
@@ -100,6 +100,9 @@ pub(super) struct Args {
 
     #[command(flatten, next_help_heading = "Messages")]
     pub(super) message: MessageArgs,
+
+    #[command(flatten)]
+    pub(super) producer: StoredProducerArgs,
 
     #[command(flatten, next_help_heading = "Store")]
     pub(super) storage: StorageArgs,

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::job::{Job, Load};
-use s3mq::producer::Payload;
+use s3mq::layers::Payload;
 use s3mq_clock::{Timer, monotonic_ns};
 
 const PAYLOAD_SEED: u64 = 1;
@@ -31,11 +31,7 @@ impl Feed {
         let start_ns = monotonic_ns();
         let interval_ns = interval.as_nanos() as u64;
         let boundary_ns = start_ns + interval_ns;
-        let payload = Payload::new(
-            Some(job.message_bytes()),
-            job.args.message.payload,
-            PAYLOAD_SEED,
-        );
+        let payload = job.args.message.generator(PAYLOAD_SEED);
         Self {
             job: job.clone(),
             payload,
@@ -99,7 +95,7 @@ impl Feed {
 mod tests {
     use super::super::job::tests::job;
     use super::*;
-    use s3mq::units::Rate;
+    use s3mq::layers::Rate;
 
     async fn batches(job: &Job) -> Vec<Vec<i64>> {
         let mut feed = Feed::start(job, job.args.commit_interval());

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use super::args::Args;
 use s3mq::cli::Failure;
-use s3mq::exit::Exit;
-use s3mq::measure::LatencySummary;
+use s3mq::layers::Exit;
+use s3mq::layers::LatencySummary;
 use s3mq_clock::Anchor;
-use s3mq_queue::{ConsumerOptions, Poll, ProducerOptions};
+use s3mq_queue::command::{ConsumerOptions, Poll, ProducerOptions};
 
 /// A reader that receives nothing for this long fails, since messages must have been lost.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -138,13 +138,14 @@ impl Job {
     }
 
     pub(super) fn consumer_options(&self) -> ConsumerOptions {
-        ConsumerOptions {
-            poll: Poll::Fixed {
-                interval: self.args.poll_interval(),
-            },
-            anchor: self.anchor.clone(),
-            ..ConsumerOptions::default()
-        }
+        let mut options = ConsumerOptions::default();
+        options.poll = Poll::Fixed {
+            interval: self.args.poll_interval(),
+        };
+        options.anchor = self.anchor.clone();
+        // The raw reader's prefetch limit doesn't grow either.
+        options.widens = false;
+        options
     }
 }
 

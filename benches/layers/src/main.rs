@@ -22,14 +22,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use s3mq::CancellationToken;
 use s3mq::cli::given_file::{self, cannot_use};
-use s3mq::cli::{Failure, execute, interrupted, parse, say, signals, storage};
-use s3mq::exit::Exit;
-use s3mq::report::{PartialFile, prepare_file};
-use s3mq_queue::Lake;
+use s3mq::cli::{Failure, execute, parse, say, signals, storage};
+use s3mq::layers::{Exit, PartialFile, interrupted, prepare_file};
+use s3mq_queue::Queue;
 use s3mq_queue::storage::Config;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use args::Args;
 use job::Layer;
@@ -153,10 +152,10 @@ async fn measure(
     // Check for foreign objects first, because taking the lock would leave an object in a prefix
     // that may not be ours.
     let directories = Layer::ALL.map(|layer| layer.name().to_owned());
-    let lake = Lake::new(&store, args.prefix.clone())?;
-    s3mq_queue::refuse_foreign(&lake, &directories).await?;
+    let place = Queue::at(&store, args.prefix.clone())?;
+    place.refuse_foreign(&directories).await?;
     let holder = format!("layer benchmark, process {}", std::process::id());
-    let lock = s3mq_queue::lock_prefix(&lake, &holder).await?;
+    let lock = place.lock_prefix(&holder).await?;
 
     let measured = tokio::select! {
         measured = rounds::measure(args, &store) => measured,

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use s3mq::cli::Failure;
-use s3mq::config::DeadlineArgs;
+use s3mq::layers::DeadlineArgs;
 use s3mq_queue::storage::{Backend, Config, Overrides};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};

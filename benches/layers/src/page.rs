@@ -5,8 +5,8 @@ use std::fmt;
 use super::figures::{Comparison, Metric, PairedRatio, Row};
 use super::job::Layer;
 use super::report::{Build, JobInfo, Report};
-use s3mq::machine::Machine;
-use s3mq::units::grouped;
+use s3mq::layers::Machine;
+use s3mq::layers::grouped;
 
 const BEGIN: &str = "<!-- begin: written by `just figures layers` -->\n";
 const END: &str = "<!-- end -->\n";

@@ -8,33 +8,29 @@ use super::feed::Feed;
 use super::job::{IDLE_TIMEOUT, Job, Layer, Outcome, idle_failure, incomplete, spawn};
 use super::reading::Reading;
 use s3mq::cli::Failure;
-use s3mq::producer::Payload;
-use s3mq_queue::{
-    Batch, Consumer, Delivery, Lake, OptionalColumn, Producer, ProducerOptions, Received,
-    Subscription, SubscriptionOptions, SubscriptionType,
+use s3mq::layers::Payload;
+use s3mq_queue::command::{
+    Batch, Delivery, OpenSubscription, OptionalColumn, PacedProducer, ProducerOptions, Received,
+    SubscriptionOptions,
 };
+use s3mq_queue::{Queue, QueueConsumer, SubscriptionType};
 
 /// The number of different keys, if messages have keys.
 const KEYS: usize = 64;
 
-/// Sends and receives the job's messages through a new table at `lake`.
-pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, Failure> {
+/// Sends and receives the job's messages through a new table at the path of `queue`.
+pub(super) async fn run(queue: &Queue, job: Job, layer: Layer) -> Result<Outcome, Failure> {
     let has_keys = layer == Layer::KeyShared;
-    let columns = if has_keys {
-        vec![OptionalColumn::Key]
-    } else {
-        Vec::new()
-    };
-    let options = ProducerOptions {
-        data_format: job.args.message.data_format(),
-        columns,
-        anchor: job.anchor.clone(),
-        checkpoint_interval: 0,
-        ..ProducerOptions::default()
-    };
-    let producer = Producer::open(&lake, options).await?;
+    let mut options = ProducerOptions::default();
+    options.data_format = job.args.producer.data_format();
+    options.anchor = job.anchor.clone();
+    options.checkpoint_interval = 0;
+    if has_keys {
+        options.columns.push(OptionalColumn::Key);
+    }
+    let producer = PacedProducer::open(queue, options, job.args.commit_interval()).await?;
 
-    let reader = spawn_reader(&lake, &job, layer).await?;
+    let reader = spawn_reader(queue, &job, layer).await?;
     let writer = spawn(write(producer, job, has_keys));
     let (reading, ()) = tokio::try_join!(reader, writer)?;
     reading.outcome()
@@ -42,7 +38,7 @@ pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, F
 
 /// Opens the layer's subscription or consumer, and starts a task that reads it to the end.
 async fn spawn_reader(
-    lake: &Lake,
+    queue: &Queue,
     job: &Job,
     layer: Layer,
 ) -> Result<RemoteHandle<Result<Reading, Failure>>, Failure> {
@@ -51,7 +47,7 @@ async fn spawn_reader(
         Layer::Exclusive => SubscriptionType::Exclusive,
         Layer::KeyShared => SubscriptionType::KeyShared,
         _ => {
-            let consumer = Consumer::open(lake, job.consumer_options()).await?;
+            let consumer = queue.consumer_with(job.consumer_options()).await?;
             return Ok(spawn(read(consumer, reading)));
         }
     };
@@ -64,12 +60,12 @@ async fn spawn_reader(
     let name = "layers"
         .parse()
         .map_err(|error: String| Failure::runtime(error))?;
-    let subscription = Subscription::open(lake, name, options).await?;
+    let subscription = queue.subscription_with(name, options).await?;
     Ok(spawn(read_subscription(subscription, reading)))
 }
 
 /// Appends all batches of the job, and then ends the stream.
-async fn write(mut producer: Producer, job: Job, has_keys: bool) -> Result<(), Failure> {
+async fn write(mut producer: PacedProducer, job: Job, has_keys: bool) -> Result<(), Failure> {
     let mut feed = Feed::start(&job, job.args.commit_interval());
     let empty_batch = || Batch::with_capacity(job.batch_messages() as usize, job.batch_bytes());
     let mut batch = empty_batch();
@@ -80,7 +76,7 @@ async fn write(mut producer: Producer, job: Job, has_keys: bool) -> Result<(), F
         let full_batch = std::mem::replace(&mut batch, empty_batch());
         producer.append(full_batch).await?;
     }
-    producer.finish().await?;
+    producer.close().await?;
     Ok(())
 }
 
@@ -92,22 +88,22 @@ fn push(batch: &mut Batch, payload: &mut Payload, due_us: i64, has_keys: bool) {
 }
 
 /// Reads to the end of the stream. The measurement stops earlier, at the last message.
-async fn read(mut consumer: Consumer, mut reading: Reading) -> Result<Reading, Failure> {
+async fn read(mut consumer: QueueConsumer, mut reading: Reading) -> Result<Reading, Failure> {
     loop {
-        let Ok(received) = timeout(IDLE_TIMEOUT, consumer.next()).await else {
+        let Ok(received) = timeout(IDLE_TIMEOUT, consumer.receive_stamped()).await else {
             return Err(idle_failure());
         };
         match received? {
-            Received::Batch(batch) => reading.read(batch.messages())?,
-            Received::End(_) => return Ok(reading),
-            Received::Lost(file) => return Err(incomplete(file.reason)),
+            Some(Received::Batch(batch)) => reading.read(batch.messages())?,
+            Some(Received::End(_)) | None => return Ok(reading),
+            Some(Received::Lost(file)) => return Err(incomplete(file.reason)),
         }
     }
 }
 
 /// Reads a subscription to the end of the stream and acknowledges each batch.
 async fn read_subscription(
-    mut subscription: Subscription,
+    mut subscription: OpenSubscription,
     mut reading: Reading,
 ) -> Result<Reading, Failure> {
     loop {

@@ -2,9 +2,9 @@
 
 use super::job::{Job, Outcome, incomplete};
 use s3mq::cli::Failure;
-use s3mq::consumer::due_us;
-use s3mq::machine::cpu_seconds;
-use s3mq::measure::{Latencies, LatencySummary};
+use s3mq::layers::cpu_seconds;
+use s3mq::layers::due_us;
+use s3mq::layers::{Latencies, LatencySummary};
 use s3mq_clock::monotonic_ns;
 
 /// The clock is read once for this many messages of a batch, and at least once a batch, as in the
@@ -151,7 +151,7 @@ mod tests {
     use super::super::job::Load;
     use super::super::job::tests::job;
     use super::*;
-    use s3mq::exit::Exit;
+    use s3mq::layers::Exit;
 
     fn flood() -> Job {
         job(Load::Flood, 4, "--batch-messages 2")

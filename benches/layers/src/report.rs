@@ -6,8 +6,8 @@ use super::args::Args;
 use super::figures::{Comparison, Metric, Row};
 use super::job::{Job, Layer, Outcome};
 use s3mq::cli::VERSION;
-use s3mq::machine::Machine;
-use s3mq_queue::deltalake_version;
+use s3mq::layers::Machine;
+use s3mq_queue::command::deltalake_version;
 use s3mq_queue::storage::Store;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -169,7 +169,7 @@ impl JobInfo {
         Self {
             message_bytes: args.message.bytes(),
             payload: format!("{:?}", args.message.payload).to_lowercase(),
-            data_encoding: format!("{:?}", args.message.data_encoding).to_lowercase(),
+            data_encoding: format!("{:?}", args.producer.data_encoding).to_lowercase(),
             unsigned_payload: store.config().unsigned_payload(),
             flood_messages: flood.job.messages,
             batch_messages: args.batch_messages,

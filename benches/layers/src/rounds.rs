@@ -10,10 +10,11 @@ use super::job::{Job, Layer, Load, Outcome};
 use super::report::{Report, RoundTripRow, Rounds};
 use super::{queue_loop, raw_loop, service, single_calls};
 use s3mq::cli::{Failure, say};
-use s3mq::units::grouped;
+use s3mq::layers::grouped;
 use s3mq_clock::Anchor;
-use s3mq_queue::storage::{Store, round_trips};
-use s3mq_queue::{Lake, QueueError};
+use s3mq_queue::command::measure_round_trips;
+use s3mq_queue::storage::{LakePath, Store, Trip};
+use s3mq_queue::{Error, Queue};
 
 /// How many round trips of each kind are measured, before and after the rounds.
 const ROUND_TRIPS: usize = 50;
@@ -38,6 +39,15 @@ pub(super) async fn measure(args: &Arc<Args>, store: &Store) -> Result<Report, F
     round_trips.extend(bench.round_trips("after").await?);
     Ok(Report::new(args, store, round_trips, &flood, &paced))
 }
+
+/// The requests whose round trips are measured.
+const TRIPS: [Trip; 5] = [
+    Trip::Put,
+    Trip::ConditionalPut,
+    Trip::Get,
+    Trip::AbsentGet,
+    Trip::List,
+];
 
 /// The result of one layer in one round.
 struct Run {
@@ -175,15 +185,12 @@ impl Bench<'_> {
     /// is emptied again after a run that succeeds.
     async fn run_layer(&self, layer: Layer, job: &Job) -> Result<Outcome, Failure> {
         self.refuse_too_large(job)?;
-        let lake = Lake::new(self.store, self.args.prefix.child(layer.name()))?;
-        if let Some(foreign) = s3mq_queue::empty_directory(&lake).await? {
-            return Err(QueueError::Foreign {
-                place: lake.describe(),
-                foreign,
-            }
-            .into());
+        let prefix = self.args.prefix.child(layer.name());
+        let queue = Queue::at(self.store, prefix.clone())?;
+        if let Some(foreign) = queue.empty_directory().await? {
+            return Err(Error::foreign_objects(queue.url(), foreign).into());
         }
-        s3mq_queue::mark_directory(&lake).await?;
+        queue.mark_directory().await?;
 
         let job = Job {
             anchor: Anchor::now(),
@@ -193,17 +200,23 @@ impl Bench<'_> {
             Layer::RawSdk => raw_loop::run(self.client(layer, Library::AwsSdk), job).await,
             Layer::Raw => raw_loop::run(self.client(layer, Library::ObjectStore), job).await,
             Layer::Queue | Layer::Exclusive | Layer::KeyShared => {
-                queue_loop::run(lake.clone(), job, layer).await
+                queue_loop::run(&queue, job, layer).await
             }
-            Layer::Service => service::run(lake.clone(), job).await,
-            Layer::SingleCalls => single_calls::run(lake.clone(), job).await,
+            Layer::Service => {
+                let path = LakePath {
+                    bucket: None,
+                    prefix,
+                };
+                service::run(self.store, path, job).await
+            }
+            Layer::SingleCalls => single_calls::run(&queue, job).await,
         };
         let outcome = outcome.map_err(|Failure { exit, message }| Failure {
             exit,
             message: format!("the layer {} failed: {message}", layer.name()),
         })?;
 
-        s3mq_queue::empty_directory(&lake).await?;
+        queue.empty_directory().await?;
         Ok(outcome)
     }
 
@@ -243,7 +256,8 @@ impl Bench<'_> {
         let mut rows = Vec::new();
         for load in [Load::Paced, Load::Flood] {
             let body_bytes = self.job(load, 0).batch_bytes();
-            let trips = round_trips(
+            let trips = measure_round_trips(
+                &TRIPS,
                 self.store,
                 &self.args.prefix,
                 ROUND_TRIPS,

@@ -8,16 +8,15 @@ use super::feed::Feed;
 use super::job::{IDLE_TIMEOUT, Job, Load, Outcome, idle_failure, spawn};
 use super::reading::Reading;
 use s3mq::cli::Failure;
-use s3mq_queue::{Lake, Queue, QueueProducer, QueueSubscription, SubscriptionType};
+use s3mq_queue::{Queue, QueueProducer, QueueSubscription, SubscriptionType};
 
 /// The interval at which due messages are sent, the same as in the bench's pacer. It doesn't decide
 /// the size of batches, since the producer does the batching.
 const TICK: Duration = Duration::from_millis(1);
 
-/// Sends and receives the job's messages through a new table at `lake`.
-pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
-    let queue = Queue::of_checked(lake);
-    let producer = open_producer(&queue, &job).await?;
+/// Sends and receives the job's messages through a new table at the path of `queue`.
+pub(super) async fn run(queue: &Queue, job: Job) -> Result<Outcome, Failure> {
+    let producer = open_producer(queue, &job).await?;
     let subscription = queue
         .subscription("layers")
         .subscription_type(SubscriptionType::Exclusive)
@@ -37,7 +36,7 @@ async fn open_producer(queue: &Queue, job: &Job) -> Result<QueueProducer, Failur
         .producer()
         .keys(false)
         .checkpoint_interval(0)
-        .encoding(job.args.message.data_encoding);
+        .encoding(job.args.producer.data_encoding);
     let builder = match job.load {
         Load::Paced => builder.commit_interval(job.args.commit_interval()),
         Load::Flood => builder

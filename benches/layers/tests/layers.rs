@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
-use s3mq_queue::storage::{Config, Prefix, Store};
+use s3mq_queue::storage::{Config, Prefix};
 use s3mq_server::Server;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -213,7 +213,9 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
         &keys.secret_key,
     )
     .unwrap();
-    let store = Store::connect(config).await.unwrap();
+    let store = s3mq_queue::command::connect(config, |_| None)
+        .await
+        .unwrap();
     let prefix: Prefix = "adhoc".parse().unwrap();
     let left: Vec<_> = store
         .objects()

@@ -1,118 +1,8 @@
-//! Finds where the rows of CSV end, and guesses whether a line is only a part of a row.
-//!
-//! The quotes are those of RFC 4180, and a quote in the middle of a field is text. A CSV parser
-//! isn't used, because it needs the delimiter in advance, and a title may come before the header.
+//! Guesses whether a line of the format `lines` is only a part of a row of CSV.
 
 use memchr::{memchr_iter, memchr2_iter, memmem, memrchr};
 
-/// A set of the bytes that may separate fields: the comma, the semicolon and the tab.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Delimiters(u8);
-
-impl Delimiters {
-    const NONE: Self = Self(0);
-    pub(super) const ALL: Self = Self(0b111);
-
-    /// The set with only this byte, which is empty if the byte is no delimiter.
-    fn of(byte: u8) -> Self {
-        match byte {
-            b',' => Self(0b001),
-            b';' => Self(0b010),
-            b'\t' => Self(0b100),
-            _ => Self::NONE,
-        }
-    }
-
-    fn contains(self, byte: u8) -> bool {
-        self.0 & Self::of(byte).0 != 0
-    }
-}
-
-/// Follows the quotes of one row, which may arrive in pieces.
-#[derive(Debug)]
-pub(super) struct RowScan {
-    /// The bytes after which a quote opens a field.
-    delimiters: Delimiters,
-    /// The delimiters that the row has outside its quotes.
-    seen: Delimiters,
-    pub(super) is_quoted: bool,
-    quote_may_open: bool,
-    previous_byte: u8,
-    /// How many line breaks the row has within its quotes.
-    pub(super) line_breaks: u64,
-    /// How many of those line breaks come before the latest quoted field.
-    pub(super) line_breaks_before_quote: u64,
-    /// Whether text follows the closing quote of a field of several lines. That quote most likely
-    /// opens a field of a later row, and the earlier one was never closed.
-    pub(super) has_runaway_quote: bool,
-}
-
-impl RowScan {
-    pub(super) fn new(delimiters: Delimiters) -> Self {
-        Self {
-            delimiters,
-            seen: Delimiters::NONE,
-            is_quoted: false,
-            quote_may_open: true,
-            previous_byte: 0,
-            line_breaks: 0,
-            line_breaks_before_quote: 0,
-            has_runaway_quote: false,
-        }
-    }
-
-    /// Reads the next piece of the row. Returns the offset of the CR or LF that ends the row, if
-    /// the piece has it.
-    pub(super) fn find_end(&mut self, piece: &[u8]) -> Option<usize> {
-        for (offset, &byte) in piece.iter().enumerate() {
-            if !self.is_quoted && matches!(byte, b'\r' | b'\n') {
-                return Some(offset);
-            }
-            self.push(byte);
-        }
-        None
-    }
-
-    #[inline]
-    fn push(&mut self, byte: u8) {
-        if self.is_quoted {
-            if byte == b'"' {
-                // An escaped quote (`""`) is handled as a closing quote and an opening quote.
-                self.is_quoted = false;
-                self.quote_may_open = true;
-            } else if byte == b'\r' || (byte == b'\n' && self.previous_byte != b'\r') {
-                self.line_breaks += 1;
-            }
-        } else if byte == b'"' && self.quote_may_open {
-            self.is_quoted = true;
-            if self.previous_byte != b'"' && !self.has_runaway_quote {
-                self.line_breaks_before_quote = self.line_breaks;
-            }
-        } else {
-            let follows_field = self.previous_byte == b'"' && self.quote_may_open;
-            let is_text = byte != b' ' && !Delimiters::ALL.contains(byte);
-            if follows_field && is_text && self.line_breaks > self.line_breaks_before_quote {
-                self.has_runaway_quote = true;
-            }
-            self.seen.0 |= Delimiters::of(byte).0;
-            self.quote_may_open = self.delimiters.contains(byte);
-        }
-        self.previous_byte = byte;
-    }
-
-    /// The delimiters for the next row. A table has its delimiter in every row, so only those stay
-    /// that this row has too. If none stays, the earlier rows were no part of the table.
-    pub(super) fn next_delimiters(&self) -> Delimiters {
-        let shared = Delimiters(self.delimiters.0 & self.seen.0);
-        if shared != Delimiters::NONE {
-            shared
-        } else if self.seen != Delimiters::NONE {
-            self.seen
-        } else {
-            Delimiters::ALL
-        }
-    }
-}
+use super::csv::{DELIMITERS, RowScan};
 
 /// Returns the delimiter if the line looks like a CSV header, that is, if it consists of two or
 /// more column names.
@@ -139,11 +29,9 @@ pub(super) fn ends_within_quotes(line: &[u8], delimiter: u8) -> bool {
     if !line.contains(&b'"') {
         return false;
     }
-    let mut scan = RowScan::new(Delimiters::of(delimiter));
-    for &byte in line {
-        scan.push(byte);
-    }
-    scan.is_quoted
+    let mut scan = RowScan::new(Some(delimiter));
+    scan.find_end(line);
+    scan.is_quoted()
 }
 
 /// What a pair of quotes encloses.
@@ -225,7 +113,7 @@ fn is_start_of_field(before: &[u8]) -> bool {
 }
 
 fn is_delimiter(byte: u8) -> bool {
-    byte == b'|' || Delimiters::ALL.contains(byte)
+    byte == b'|' || DELIMITERS.contains(&byte)
 }
 
 #[cfg(test)]

@@ -1,33 +1,27 @@
-//! Recognizes compression and text encodings by their first bytes, and decodes them as a stream.
+//! Decompresses and decodes input as a stream, and refuses well-known formats that aren't text.
 
-use std::collections::VecDeque;
 use std::io::{self, Cursor, Read};
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::read::MultiGzDecoder;
 
-use super::{RecordFormat, invalid};
+use super::{PayloadFormat, invalid};
 
 #[derive(Clone, Copy)]
 enum Encoding {
     Gzip,
-    Utf8,
-    /// UTF-16, with the function that reads a code unit in its byte order.
-    Utf16(fn([u8; 2]) -> u16),
     /// A format that is refused. The text says what it is, and what to do about it.
     Refused(&'static str),
 }
 
 /// The magic bytes that each format begins with. They can't be confused with a length-prefixed
 /// record: read as a length, each signature exceeds the maximum message size.
-const SIGNATURES: [(&[u8], Encoding); 17] = [
+const SIGNATURES: [(&[u8], Encoding); 14] = [
     (b"\x1f\x8b\x08", Encoding::Gzip),
-    (b"\xef\xbb\xbf", Encoding::Utf8),
     (
         b"\xff\xfe\0\0",
         Encoding::Refused("UTF-32 text; save it as UTF-8"),
     ),
-    (b"\xff\xfe", Encoding::Utf16(u16::from_le_bytes)),
-    (b"\xfe\xff", Encoding::Utf16(u16::from_be_bytes)),
     (
         b"\x28\xb5\x2f\xfd",
         Encoding::Refused("compressed with zstd; decompress it first"),
@@ -79,12 +73,11 @@ const SIGNATURES: [(&[u8], Encoding); 17] = [
 ];
 
 /// Wraps `source` in a reader that decompresses gzip, and converts text to UTF-8 without a byte
-/// order mark. Input with no known signature passes unchanged.
+/// order mark. Text without such a mark passes unchanged, and so do binary records.
 pub(crate) fn decoded<'a>(
     source: impl Read + 'a,
-    format: impl Into<RecordFormat>,
+    format: PayloadFormat,
 ) -> io::Result<Box<dyn Read + 'a>> {
-    let expects_text = format.into() != RecordFormat::LengthPrefixed;
     let mut sniffed = sniff(Box::new(source))?;
     if let Some(Encoding::Gzip) = sniffed.encoding {
         let decompressed = Gzip(MultiGzDecoder::new(sniffed.source));
@@ -93,27 +86,23 @@ pub(crate) fn decoded<'a>(
 
     let Sniffed { encoding, source } = sniffed;
     match encoding {
-        None if expects_text => refuse_unmarked_utf16(source),
-        None => Ok(source),
+        None if format == PayloadFormat::LengthPrefixed => Ok(source),
+        None => {
+            let mut decoder = DecodeReaderBytesBuilder::new();
+            decoder.utf8_passthru(true).strip_bom(true);
+            Ok(Box::new(decoder.build(source)))
+        }
         Some(Encoding::Gzip) => Err(invalid(
             "it is compressed with gzip twice; decompress it first",
         )),
         Some(Encoding::Refused(what)) => Err(invalid(format!("it is {what}"))),
-        Some(_) if !expects_text => Err(invalid("it is text; use the format `lines`")),
-        Some(Encoding::Utf8) => Ok(source),
-        Some(Encoding::Utf16(read_unit)) => Ok(Box::new(Utf16 {
-            source,
-            read_unit,
-            raw: Vec::new(),
-            text: VecDeque::new(),
-        })),
     }
 }
 
 /// A stream whose first bytes have been compared with the [`SIGNATURES`].
 struct Sniffed<'a> {
     encoding: Option<Encoding>,
-    /// The whole stream, except for a byte order mark.
+    /// The whole stream.
     source: Box<dyn Read + 'a>,
 }
 
@@ -132,9 +121,6 @@ fn sniff<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Sniffed<'a>> {
     let found = SIGNATURES
         .into_iter()
         .find(|(bytes, _)| head.starts_with(bytes));
-    if let Some((mark, Encoding::Utf8 | Encoding::Utf16(_))) = found {
-        head.drain(..mark.len());
-    }
     Ok(Sniffed {
         encoding: found.map(|(_, encoding)| encoding),
         source: Box::new(Cursor::new(head).chain(source)),
@@ -153,29 +139,6 @@ fn read_one_byte(source: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<usiz
     source.take(1).read_to_end(bytes)
 }
 
-/// Refuses UTF-16 text without a byte order mark, which is recognized by two leading ASCII
-/// characters in UTF-16. Like [`sniff`], this reads only while a match is still possible.
-fn refuse_unmarked_utf16<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
-    let mut head = Vec::new();
-    while may_be_ascii_in_utf16(&head) {
-        if head.len() == 4 {
-            return Err(invalid(
-                "it is UTF-16 text without a byte order mark; save it as UTF-8",
-            ));
-        }
-        if read_one_byte(&mut source, &mut head)? == 0 {
-            return Ok(Box::new(Cursor::new(head)));
-        }
-    }
-    Ok(Box::new(Cursor::new(head).chain(source)))
-}
-
-/// Whether `bytes` alternate between an ASCII character and zero.
-fn may_be_ascii_in_utf16(bytes: &[u8]) -> bool {
-    let has_one_zero = |pair: &[u8]| (pair[0] == 0) != (pair[1] == 0);
-    bytes.is_ascii() && bytes.windows(2).all(has_one_zero)
-}
-
 /// Wraps the gzip decoder so that its errors mention gzip.
 struct Gzip<R>(MultiGzDecoder<R>);
 
@@ -187,49 +150,6 @@ impl<R: Read> Read for Gzip<R> {
     }
 }
 
-/// Converts UTF-16 to UTF-8.
-struct Utf16<R> {
-    source: R,
-    read_unit: fn([u8; 2]) -> u16,
-    /// The beginning of a character whose end isn't read yet.
-    raw: Vec<u8>,
-    /// UTF-8 that the caller hasn't read yet.
-    text: VecDeque<u8>,
-}
-
-impl<R> Utf16<R> {
-    /// Converts the whole characters of `raw`, and moves them to `text`.
-    fn decode_whole_characters(&mut self) -> io::Result<()> {
-        let (byte_pairs, _) = self.raw.as_chunks();
-        let mut units: Vec<u16> = byte_pairs.iter().copied().map(self.read_unit).collect();
-        // A trailing first half of a surrogate pair stays in `raw` until its second half is read.
-        units.pop_if(|last| (0xd800..0xdc00).contains(last));
-        self.raw.drain(..2 * units.len());
-
-        let text = String::from_utf16(&units).map_err(|_| damaged_utf16())?;
-        self.text = text.into_bytes().into();
-        Ok(())
-    }
-}
-
-impl<R: Read> Read for Utf16<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.text.is_empty() && !buffer.is_empty() {
-            match self.source.read(buffer)? {
-                0 if self.raw.is_empty() => break,
-                0 => return Err(damaged_utf16()),
-                count => self.raw.extend_from_slice(&buffer[..count]),
-            }
-            self.decode_whole_characters()?;
-        }
-        self.text.read(buffer)
-    }
-}
-
-fn damaged_utf16() -> io::Error {
-    invalid("it is damaged UTF-16 text; save it as UTF-8")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -238,7 +158,7 @@ mod tests {
 
     /// Reads a byte at a time, which cuts every character in two.
     fn text_of(file: &[u8]) -> io::Result<Vec<u8>> {
-        let mut source = decoded(file, RecordFormat::Lines)?;
+        let mut source = decoded(file, PayloadFormat::Lines)?;
         let mut text = Vec::new();
         while read_one_byte(&mut source, &mut text)? > 0 {}
         Ok(text)
@@ -267,12 +187,15 @@ mod tests {
     }
 
     #[test]
+    fn bytes_without_a_mark_pass_unchanged() {
+        assert_eq!(text_of(b"caf\xe9\0\xff").unwrap(), b"caf\xe9\0\xff");
+    }
+
+    #[test]
     fn decoding_errors_name_the_encoding() {
         for (file, name) in [
             (b"\x28\xb5\x2f\xfd...".as_slice(), "zstd"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
-            (b"\xff\xfea\0b", "UTF-16"),
-            (b"a\0\n\0", "without a byte order mark"),
             (&gzip(b"cut off")[..15], "gzip"),
             (&gzip(&gzip(b"a")), "twice"),
         ] {

@@ -3,6 +3,7 @@
 //! formats are refused with an error that names the format.
 
 mod csv;
+mod cut_rows;
 mod decode;
 mod json;
 mod line_shapes;
@@ -13,12 +14,13 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+pub(crate) use csv::split_quoted_field;
 pub(crate) use decode::decoded;
 pub(crate) use json::as_json_lines;
 pub(crate) use line_shapes::LineDoubt;
 pub(crate) use rereadable::Rereadable;
-pub use split::PayloadFormat;
-pub(crate) use split::{RecordFormat, Splitter};
+pub(crate) use split::PayloadFormat;
+pub(crate) use split::Splitter;
 
 /// The maximum size of a message. A message is stored in a single data file, and both the producer
 /// and the consumer hold several copies of that file in memory.
@@ -27,8 +29,11 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = 32 << 20;
 /// The largest file of settings.
 const MAX_TEXT_BYTES: u64 = 16 << 20;
 
-/// The largest result file. The limit only keeps an endless pipe from filling the memory.
-const MAX_RESULT_BYTES: u64 = 4 << 30;
+/// The largest record or result in JSON. Their size doesn't grow with the length of a run.
+const MAX_RESULT_BYTES: u64 = 256 << 20;
+
+/// The largest interval log or timeline. These get a few hundred bytes for each second of a run.
+const MAX_LOG_BYTES: u64 = 2 << 30;
 
 /// Reads and decodes a whole file or pipe of at most `max_bytes`.
 pub(crate) fn read(path: &Path, format: PayloadFormat, max_bytes: u64) -> io::Result<Vec<u8>> {
@@ -39,7 +44,8 @@ pub(crate) fn read(path: &Path, format: PayloadFormat, max_bytes: u64) -> io::Re
     }
 
     // The size of a pipe or of compressed content is only known once it is read.
-    let mut content = Vec::with_capacity(size as usize);
+    let mut content = Vec::new();
+    content.try_reserve_exact(size as usize)?;
     decoded(file, format)?
         .take(max_bytes + 1)
         .read_to_end(&mut content)?;
@@ -68,6 +74,11 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 /// Reads a result file, which an editor or a shell may have saved in another encoding.
 pub(crate) fn read_result(path: &Path) -> io::Result<Vec<u8>> {
     read(path, PayloadFormat::Lines, MAX_RESULT_BYTES)
+}
+
+/// Like [`read_result`], for a file that grows during a run.
+pub(crate) fn read_log(path: &Path) -> io::Result<Vec<u8>> {
+    read(path, PayloadFormat::Lines, MAX_LOG_BYTES)
 }
 
 /// The number of the line that has the byte at `offset`, counted from 1.

@@ -36,6 +36,10 @@ pub(crate) struct CommitsAtLength {
     pub(crate) versions: u64,
     /// How long these commits took.
     pub(crate) commit_time: LatencySummary,
+    /// How long the PUTs of their log entries took, which depends neither on the log nor on the
+    /// size of a batch. `None` in older results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) put_time: Option<LatencySummary>,
 }
 
 impl Aging {
@@ -44,12 +48,25 @@ impl Aging {
         self.late.commit_time.p50_us as f64 / self.early.commit_time.p50_us.max(1) as f64
     }
 
-    /// Whether the commits clearly slowed. The late median must exceed three quarters of the early
-    /// commits, because the medians of widely scattered times also differ by chance.
     pub(crate) fn has_slowed(&self) -> bool {
-        let is_beyond_scatter = self.late.commit_time.p50_us > self.early.commit_time.p75_us;
-        is_beyond_scatter && self.slowdown() >= MIN_SLOWDOWN
+        is_clearly_slower(&self.late.commit_time, &self.early.commit_time)
     }
+
+    /// Whether the commits slowed together with their PUTs. The cause may then be the store or the
+    /// machine, and not the log.
+    pub(crate) fn has_slowed_with_store(&self) -> bool {
+        match (&self.late.put_time, &self.early.put_time) {
+            (Some(late), Some(early)) => self.has_slowed() && is_clearly_slower(late, early),
+            _ => false,
+        }
+    }
+}
+
+/// The `late` median must exceed three quarters of the `early` times, because the medians of widely
+/// scattered times also differ by chance.
+fn is_clearly_slower(late: &LatencySummary, early: &LatencySummary) -> bool {
+    let is_beyond_scatter = late.p50_us > early.p75_us;
+    is_beyond_scatter && late.p50_us as f64 >= MIN_SLOWDOWN * early.p50_us as f64
 }
 
 /// The logs that a run's commits were spread over.
@@ -58,8 +75,8 @@ pub(crate) struct Logs {
     pub(crate) tables: u16,
     /// The length of each log before the run.
     pub(crate) preloaded_versions: u64,
-    /// The number of versions between two checkpoints; 0 for no checkpoints.
-    pub(crate) checkpoint_interval: u64,
+    /// The number of versions after which the commits get quick again, as after a checkpoint.
+    pub(crate) cycle: u64,
 }
 
 /// The times of a run's commits, in consecutive sections.
@@ -73,6 +90,27 @@ pub(crate) struct CommitHistory {
 struct Section {
     intervals: u64,
     commit_times: Latencies,
+    put_times: Latencies,
+}
+
+impl Section {
+    fn add(&mut self, other: &Self) {
+        self.intervals += other.intervals;
+        self.commit_times.merge(&other.commit_times);
+        self.put_times.merge(&other.put_times);
+    }
+
+    fn commits(&self) -> u64 {
+        self.commit_times.count()
+    }
+
+    fn at_length(&self, versions: u64) -> Option<CommitsAtLength> {
+        Some(CommitsAtLength {
+            versions,
+            commit_time: self.commit_times.summary()?,
+            put_time: self.put_times.summary(),
+        })
+    }
 }
 
 impl Default for CommitHistory {
@@ -85,26 +123,27 @@ impl Default for CommitHistory {
 }
 
 impl CommitHistory {
-    /// Adds the commits of the timeline's next interval.
-    pub(crate) fn add_interval(&mut self, commit_times: &Latencies) {
+    /// Adds the timeline's next interval: the times of its commits, and of their PUTs.
+    pub(crate) fn add_interval(&mut self, commit_times: &Latencies, put_times: &Latencies) {
         if commit_times.count() == 0 {
             return;
         }
+        let interval = Section {
+            intervals: 1,
+            commit_times: commit_times.clone(),
+            put_times: put_times.clone(),
+        };
         if let Some(last) = self.sections.last_mut()
             && last.intervals < self.intervals_per_section
         {
-            last.intervals += 1;
-            last.commit_times.merge(commit_times);
+            last.add(&interval);
             return;
         }
 
         if self.sections.len() == MAX_SECTIONS {
             self.merge_pairs();
         }
-        self.sections.push(Section {
-            intervals: 1,
-            commit_times: commit_times.clone(),
-        });
+        self.sections.push(interval);
     }
 
     fn merge_pairs(&mut self) {
@@ -118,9 +157,9 @@ impl CommitHistory {
     /// end has whole checkpoint intervals, or its median would show its place between two
     /// checkpoints.
     pub(crate) fn aging(&self, logs: Logs) -> Option<Aging> {
-        let all_commits = merged(&self.sections).commit_times.count();
+        let all_commits = merged(&self.sections).commits();
         let tables = u64::from(logs.tables);
-        let cycle = logs.checkpoint_interval.saturating_mul(tables).max(1);
+        let cycle = logs.cycle.saturating_mul(tables).max(1);
         let commits_per_end = (all_commits / PARTS / cycle).max(1) * cycle;
         if !(MIN_COMMITS..=all_commits / 2).contains(&commits_per_end) {
             return None;
@@ -130,26 +169,20 @@ impl CommitHistory {
 
         let versions_after = |commits: u64| logs.preloaded_versions + commits / tables;
         Some(Aging {
-            early: CommitsAtLength {
-                versions: versions_after(early.count() / 2),
-                commit_time: early.summary()?,
-            },
-            late: CommitsAtLength {
-                versions: versions_after(all_commits - late.count() / 2),
-                commit_time: late.summary()?,
-            },
+            early: early.at_length(versions_after(early.commits() / 2))?,
+            late: late.at_length(versions_after(all_commits - late.commits() / 2))?,
         })
     }
 }
 
-/// The commits of the first `sections` whose number is nearest to `wanted`.
-fn first_commits<'a>(sections: impl Iterator<Item = &'a Section>, wanted: u64) -> Latencies {
-    let mut sum = Latencies::default();
+/// The sum of the first `sections` whose number of commits is nearest to `wanted`.
+fn first_commits<'a>(sections: impl Iterator<Item = &'a Section>, wanted: u64) -> Section {
+    let mut sum = Section::default();
     for section in sections {
-        if sum.count() + section.commit_times.count() / 2 > wanted {
+        if sum.commits() + section.commits() / 2 > wanted {
             break;
         }
-        sum.merge(&section.commit_times);
+        sum.add(section);
     }
     sum
 }
@@ -157,8 +190,7 @@ fn first_commits<'a>(sections: impl Iterator<Item = &'a Section>, wanted: u64) -
 fn merged(sections: &[Section]) -> Section {
     let mut sum = Section::default();
     for section in sections {
-        sum.intervals += section.intervals;
-        sum.commit_times.merge(&section.commit_times);
+        sum.add(section);
     }
     sum
 }
@@ -171,13 +203,13 @@ mod tests {
     const NEW_LOG: Logs = Logs {
         tables: 1,
         preloaded_versions: 0,
-        checkpoint_interval: 0,
+        cycle: 0,
     };
 
     #[test]
     fn the_rise_between_two_checkpoints_is_no_slowdown() {
         let logs = Logs {
-            checkpoint_interval: 100,
+            cycle: 100,
             ..NEW_LOG
         };
         for seconds in 1..120 {

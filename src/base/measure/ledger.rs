@@ -76,7 +76,7 @@ impl Stream {
 /// Tracks the received sequence numbers of each stream, to detect lost, duplicated and reordered
 /// messages. `K` identifies a stream.
 #[derive(Clone, Debug)]
-pub struct Ledger<K> {
+pub(crate) struct Ledger<K> {
     streams: BTreeMap<K, Stream>,
     follows: Follows,
     expects_order: bool,
@@ -84,7 +84,7 @@ pub struct Ledger<K> {
 
 /// Which messages of a stream are expected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Follows {
+pub(crate) enum Follows {
     /// All messages.
     All,
     /// The consumer joins mid-stream. It expects all messages, starting at the first message that
@@ -97,7 +97,7 @@ pub enum Follows {
 
 impl<K> Ledger<K> {
     /// Creates an empty ledger. `follows` says which messages of each stream it expects.
-    pub fn new(follows: Follows) -> Self {
+    pub(crate) fn new(follows: Follows) -> Self {
         Self {
             streams: BTreeMap::new(),
             follows,
@@ -113,7 +113,7 @@ impl<K> Ledger<K> {
 
 impl<K: Ord + Copy> Ledger<K> {
     /// Records that the messages `numbers` of a stream were received, in this order.
-    pub fn record(&mut self, stream: &K, numbers: Range<u64>) {
+    pub(crate) fn record(&mut self, stream: &K, numbers: Range<u64>) {
         if !numbers.is_empty() {
             self.stream(stream, numbers.start).record(numbers);
         }
@@ -121,7 +121,7 @@ impl<K: Ord + Copy> Ledger<K> {
 
     /// Records that the messages `numbers` of a stream were committed. If these or earlier ones
     /// aren't received, they count as lost, even if no later message is received.
-    pub fn committed(&mut self, stream: &K, numbers: Range<u64>) {
+    pub(crate) fn committed(&mut self, stream: &K, numbers: Range<u64>) {
         let stream = self.stream(stream, numbers.start);
         stream.committed = stream.committed.max(numbers.end);
     }
@@ -137,19 +137,19 @@ impl<K: Ord + Copy> Ledger<K> {
     }
 
     /// Records that a stream ended after `count` messages.
-    pub fn end(&mut self, stream: &K, count: u64) {
+    pub(crate) fn end(&mut self, stream: &K, count: u64) {
         self.stream(stream, count).ended_with = Some(count);
     }
 
     /// Whether a stream has ended.
-    pub fn has_ended(&self, stream: &K) -> bool {
+    pub(crate) fn has_ended(&self, stream: &K) -> bool {
         self.streams
             .get(stream)
             .is_some_and(|stream| stream.ended_with.is_some())
     }
 
     /// How many streams have ended.
-    pub fn ended(&self) -> usize {
+    pub(crate) fn ended(&self) -> usize {
         self.streams
             .values()
             .filter(|stream| stream.ended_with.is_some())
@@ -158,12 +158,12 @@ impl<K: Ord + Copy> Ledger<K> {
 
     /// Whether this consumer shares the streams with other consumers, and so expects only some of
     /// the messages.
-    pub fn is_part(&self) -> bool {
+    pub(crate) fn is_part(&self) -> bool {
         self.follows == Follows::APart
     }
 
     /// Counts the lost, duplicated and reordered messages of each stream so far.
-    pub fn integrity(&self) -> Integrity<K> {
+    pub(crate) fn integrity(&self) -> Integrity<K> {
         let streams = self
             .streams
             .iter()

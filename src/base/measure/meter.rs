@@ -7,15 +7,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::latency::Latencies;
-use super::run::Run;
+use super::repeats::Repeats;
 use super::stages::{Stage, Waterfall};
 
 /// The percentiles in a `{rate}.csv`, in the order of its columns.
-pub const REPORTED_PERCENTILES: [f64; 5] = [50.0, 75.0, 85.0, 95.0, 99.0];
+pub(crate) const REPORTED_PERCENTILES: [f64; 5] = [50.0, 75.0, 85.0, 95.0, 99.0];
 
 /// One row of a `{rate}.csv`: cumulative since the warm-up.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct PercentileRow {
+pub(crate) struct PercentileRow {
     /// Seconds since the consumer started.
     pub time_from_start_seconds: f64,
     /// The values of [`REPORTED_PERCENTILES`], in seconds.
@@ -24,7 +24,7 @@ pub struct PercentileRow {
 
 impl PercentileRow {
     /// The row for these latencies; `None` if there are none.
-    pub fn of(latencies: &Latencies, time_from_start_seconds: f64) -> Option<Self> {
+    pub(crate) fn of(latencies: &Latencies, time_from_start_seconds: f64) -> Option<Self> {
         let mut percentiles_seconds = [0.0; 5];
         for (value, percentile) in percentiles_seconds.iter_mut().zip(REPORTED_PERCENTILES) {
             *value = latencies.percentile_us(percentile)? as f64 / 1e6;
@@ -38,7 +38,7 @@ impl PercentileRow {
 
 /// Latencies and stages of the same messages.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// The latencies from due to delivered.
     pub latencies: Latencies,
     /// The same latencies by stage.
@@ -49,7 +49,7 @@ pub struct Sample {
 
 impl Sample {
     /// Adds the messages of `other`.
-    pub fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         self.latencies.merge(&other.latencies);
         self.stages.merge(&other.stages);
         self.since_handed_over.merge(&other.since_handed_over);
@@ -58,7 +58,7 @@ impl Sample {
 
 /// Collects the latency of each message, and the time that it spent in each stage.
 #[derive(Clone, Debug, Default)]
-pub struct Meter {
+pub(crate) struct Meter {
     /// A message is measured if its due time lies in this range, in microseconds after
     /// `first_due_us`.
     window: Range<i64>,
@@ -70,7 +70,7 @@ pub struct Meter {
     /// The measurements of the current interval, except those still in `pending`.
     interval: Sample,
     /// The most recent latencies, which all have the same value and are not yet in a histogram.
-    pending: Run,
+    pending: Repeats,
     /// The buffer of `so_far()`, kept to reuse its memory.
     so_far: Latencies,
 }
@@ -78,7 +78,7 @@ pub struct Meter {
 impl Meter {
     /// Creates a meter for the messages that are due within `window`. The window is given in
     /// microseconds after the first message's due time.
-    pub fn new(window: Range<i64>) -> Self {
+    pub(crate) fn new(window: Range<i64>) -> Self {
         Self {
             window,
             ..Self::default()
@@ -99,7 +99,7 @@ impl Meter {
     /// Records that `count` messages due at `due_us` were received at `received_us`, both in Unix
     /// microseconds. Returns whether they are measured. That depends on when they were *due*,
     /// however late they came.
-    pub fn record(&mut self, due_us: i64, received_us: i64, count: u64) -> bool {
+    pub(crate) fn record(&mut self, due_us: i64, received_us: i64, count: u64) -> bool {
         let first_due_us = *self.first_due_us.get_or_insert(due_us);
         let since_first_us = due_us.saturating_sub(first_due_us);
         // `since_first_us` is negative for a message that a later message has overtaken. Such a
@@ -121,13 +121,13 @@ impl Meter {
     }
 
     /// Records that `count` measured messages spent `us` microseconds in a stage.
-    pub fn record_stage(&mut self, stage: Stage, us: i64, count: u64) {
+    pub(crate) fn record_stage(&mut self, stage: Stage, us: i64, count: u64) {
         self.interval.stages.record(stage, us, count);
     }
 
     /// Records that `count` measured messages took `us` microseconds from being handed over to
     /// being delivered.
-    pub fn record_since_handed_over(&mut self, us: i64, count: u64) {
+    pub(crate) fn record_since_handed_over(&mut self, us: i64, count: u64) {
         self.interval.since_handed_over.record(us, count);
     }
 
@@ -138,7 +138,7 @@ impl Meter {
     }
 
     /// Ends an interval of the timeline and returns what was measured in it.
-    pub fn end_interval(&mut self) -> Sample {
+    pub(crate) fn end_interval(&mut self) -> Sample {
         self.flush_pending();
         let interval = std::mem::take(&mut self.interval);
         self.ended.merge(&interval);
@@ -146,23 +146,23 @@ impl Meter {
     }
 
     /// Messages left out as warm-up.
-    pub fn warmup_messages(&self) -> u64 {
+    pub(crate) fn warmup_messages(&self) -> u64 {
         self.warmup_messages
     }
 
     /// Messages left out because they were due after the window.
-    pub fn messages_beyond_window(&self) -> u64 {
+    pub(crate) fn messages_beyond_window(&self) -> u64 {
         self.messages_beyond_window
     }
 
     /// The cumulative percentiles so far, as a row of `{rate}.csv`; `None` if nothing was measured
     /// yet.
-    pub fn row(&mut self, time_from_start_seconds: f64) -> Option<PercentileRow> {
+    pub(crate) fn row(&mut self, time_from_start_seconds: f64) -> Option<PercentileRow> {
         PercentileRow::of(self.so_far(), time_from_start_seconds)
     }
 
     /// All latencies that were measured so far.
-    pub fn so_far(&mut self) -> &Latencies {
+    pub(crate) fn so_far(&mut self) -> &Latencies {
         self.flush_pending();
         // The histograms are added up here, a few times a second, and not with every message.
         let latencies = &mut self.so_far;
@@ -173,7 +173,7 @@ impl Meter {
     }
 
     /// Everything that was measured.
-    pub fn into_total(mut self) -> Sample {
+    pub(crate) fn into_total(mut self) -> Sample {
         self.end_interval();
         self.ended
     }

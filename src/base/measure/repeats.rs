@@ -3,17 +3,17 @@
 /// A run-length encoder: the latest value, and how often it has been repeated. At a million
 /// messages a second, most messages have the same time in microseconds as a neighbour.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Run {
+pub(crate) struct Repeats {
     value: i64,
     count: u64,
 }
 
-impl Run {
+impl Repeats {
     /// Adds `count` repetitions of `value`. If `value` differs from the previous value, returns the
     /// previous value and its count.
     #[inline]
     #[must_use]
-    pub fn add(&mut self, value: i64, count: u64) -> Option<(i64, u64)> {
+    pub(crate) fn add(&mut self, value: i64, count: u64) -> Option<(i64, u64)> {
         if value == self.value {
             self.count += count;
             return None;
@@ -24,7 +24,7 @@ impl Run {
     }
 
     /// Takes the pending value and its count; `None` if nothing is pending.
-    pub fn end(&mut self) -> Option<(i64, u64)> {
+    pub(crate) fn end(&mut self) -> Option<(i64, u64)> {
         let count = std::mem::take(&mut self.count);
         (count > 0).then_some((self.value, count))
     }
@@ -38,7 +38,7 @@ mod tests {
     proptest! {
         #[test]
         fn run_length_encoding_keeps_the_order(values in proptest::collection::vec((-3i64..3, 0u64..4), 0..50)) {
-            let mut run = Run::default();
+            let mut run = Repeats::default();
             let mut ended = Vec::new();
 
             for &(value, count) in &values {

@@ -52,30 +52,30 @@ pub enum Stage {
 
 /// The time spent in each stage, over many messages.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct Waterfall {
+pub(crate) struct Waterfall {
     stages: [Latencies; Stage::VARIANTS.len()],
 }
 
 impl Waterfall {
     /// Records that `count` messages spent `us` in a stage.
-    pub fn record(&mut self, stage: Stage, us: i64, count: u64) {
+    pub(crate) fn record(&mut self, stage: Stage, us: i64, count: u64) {
         self.stages[stage as usize].record(us, count);
     }
 
     /// Adds the durations that `other` has recorded, stage by stage.
-    pub fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         for (times, other_times) in self.stages.iter_mut().zip(&other.stages) {
             times.merge(other_times);
         }
     }
 
     /// The histogram of the time spent in `stage`.
-    pub fn stage(&self, stage: Stage) -> &Latencies {
+    pub(crate) fn stage(&self, stage: Stage) -> &Latencies {
         &self.stages[stage as usize]
     }
 
     /// The figures of each stage; empty if nothing was recorded.
-    pub fn summary(&self) -> Vec<StageSummary> {
+    pub(crate) fn summary(&self) -> Vec<StageSummary> {
         Stage::VARIANTS
             .iter()
             .filter_map(|&stage| self.summary_of(stage))

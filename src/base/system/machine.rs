@@ -10,7 +10,7 @@ use super::pauses;
 pub(crate) use super::pauses::paused_within;
 use s3mq_clock::monotonic_ns;
 use s3mq_limits::{CpuQuota, cpu_quota};
-pub use s3mq_system::reuse_memory;
+pub(crate) use s3mq_system::reuse_memory;
 
 /// The resources that a process has used since its start.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -36,7 +36,7 @@ static QUOTA_AT_START: OnceLock<Option<CpuQuota>> = OnceLock::new();
 
 /// Starts to measure pauses of this process: a thread wakes ten times a second and notes how late
 /// it was woken. If the thread can't be started, nothing is measured.
-pub fn watch_pauses() {
+pub(crate) fn watch_pauses() {
     if s3mq_seam::is_simulated() {
         return;
     }
@@ -76,7 +76,7 @@ fn throttled_share(now: CpuQuota) -> f64 {
 }
 
 /// Resident memory of this process, in bytes; 0 if the system doesn't report it.
-pub fn rss_bytes() -> u64 {
+pub(crate) fn rss_bytes() -> u64 {
     s3mq_system::rss_bytes().unwrap_or(0)
 }
 

@@ -9,12 +9,12 @@ use s3mq_queue::Queue;
 use s3mq_queue::command::{BackupDestination, BackupProgress, CopiedTable};
 use s3mq_queue::storage::LakePath;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::grouped;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::units::grouped;
-use crate::process::signals;
-use crate::terminal::console::{Progress, print_verbatim};
+use crate::console::process::signals;
+use crate::console::terminal::{Progress, print_verbatim};
 use crate::transport::delta::connect_store;
 
 /// Copy a queue with its subscriptions and dead letters, while it is in use
@@ -89,15 +89,18 @@ async fn back_up(args: Args) -> Result<Vec<CopiedTable>, Failure> {
         },
     };
 
-    let mut shown = None;
+    let mut stage = None;
+    let mut bar = None;
     let mut show = |progress: BackupProgress| {
-        if progress.done == 1 {
+        let current = Some((progress.table.clone(), progress.unit));
+        if stage != current {
+            stage = current;
             // The last stage's bar must be gone before the next one appears.
-            shown = None;
+            bar = None;
         }
         let total = Some(progress.total);
-        let bar = shown
-            .get_or_insert_with(|| Progress::new(&progress.table, total, progress.unit, false));
+        let bar =
+            bar.get_or_insert_with(|| Progress::new(&progress.table, total, progress.unit, false));
         bar.set_done(progress.done);
     };
     Ok(queue.back_up(destination, &mut show).await?)

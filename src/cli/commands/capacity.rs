@@ -3,15 +3,15 @@
 use clap::Args as ClapArgs;
 
 use super::bench::{CommitIntervals, ObjectiveArgs, Purpose, Setup, SetupArgs};
-use crate::analysis::Found;
-use crate::bench::capacity::Capacity;
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{Rate, Seconds};
 use crate::cli::parsing::given_options::GivenOptions;
-use crate::exit::{Exit, Failure};
-use crate::model::record::CommandKind;
-use crate::model::result::TransportKind;
-use crate::model::units::{Rate, Seconds};
-use crate::model::variant::Variant;
-use crate::terminal::console::{print_json, print_verbatim};
+use crate::console::terminal::{print_json, print_verbatim};
+use crate::judge::Found;
+use crate::results::record::CommandKind;
+use crate::run::bench::capacity::Capacity;
+use crate::spec::TransportKind;
+use crate::spec::variant::Variant;
 
 /// Find the highest rate that is sustained and meets an objective
 ///
@@ -57,20 +57,16 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
     }
 
     let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
-    let capacity = Capacity::new(
-        &setup.config().info.settings,
-        args.max_seconds,
-        |duration| {
-            let limits = [args.max_rate, setup.args().max_rate_in_memory(duration)];
-            limits.into_iter().flatten().min()
-        },
-    )?;
+    let capacity = Capacity::new(&setup.config().info.spec, args.max_seconds, |duration| {
+        let limits = [args.max_rate, setup.args().max_rate_in_memory(duration)];
+        limits.into_iter().flatten().min()
+    })?;
     let conditions = args.objective.only_for_all_rates();
-    conditions.check(&setup.config().info.settings, &[capacity.first])?;
+    conditions.check(&setup.config().info.spec, &[capacity.first])?;
     setup.set_goals(&[capacity.first], &conditions);
     let objective = conditions.all();
     if setup.args().transport.has_delta() {
-        Capacity::check(&objective, &setup.config().info.settings)?;
+        Capacity::check(&objective, &setup.config().info.spec)?;
     }
 
     let printer = CapacityPrinter {

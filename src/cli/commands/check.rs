@@ -1,17 +1,17 @@
 //! `s3mq check`.
 
-use crate::model::units::count;
+use crate::base::units::count;
 use clap::Args as ClapArgs;
 use s3mq_queue::Remedy;
 
+use crate::base::exit::{Exit, Failure, interrupted};
 use crate::cli::declarations::declared;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
-use crate::exit::{Exit, Failure, interrupted};
-use crate::process::signals;
-use crate::terminal::console::{print_verbatim, print_wrapped};
+use crate::console::process::signals;
+use crate::console::terminal::{print_verbatim, print_wrapped};
 use crate::transport::delta::floor;
 use s3mq_queue::command::{check_conditions, check_if_match, measure_round_trips};
 use s3mq_queue::storage::{Conditions, Config, Prefix, RoundTrip, Trip, UploadSettings};

@@ -6,18 +6,19 @@ use bytes::Bytes;
 use clap::Args as ClapArgs;
 use tokio::sync::mpsc;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::count;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::config::WriteArgs;
-use crate::model::events::Event;
-use crate::model::units::count;
-use crate::process::signals;
-use crate::roles::process::report_failure;
-use crate::terminal::console::print_json;
+use crate::console::process::signals;
+use crate::console::terminal::print_json;
+use crate::results::events::Event;
+use crate::run::roles::process::report_failure;
+use crate::spec::options::WriteArgs;
 use crate::transport::delta::connect_store;
+use s3mq_queue::Queue;
+use s3mq_queue::command::CheckpointOptions;
 use s3mq_queue::storage::LakePath;
-use s3mq_queue::{CheckpointOptions, Queue};
 
 /// Make the checkpoint of one version of a queue
 ///

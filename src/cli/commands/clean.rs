@@ -7,19 +7,20 @@ use futures::future::select_all;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::grouped;
 use crate::cli::declarations::declared;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::launch::fleet;
-use crate::model::units::grouped;
-use crate::process::signals;
-use crate::terminal::console::{eprint_warning, print_verbatim};
+use crate::console::process::signals;
+use crate::console::terminal::{eprint_warning, print_verbatim};
+use crate::run::launch::fleet;
 use crate::transport::delta::connect_store;
+use s3mq_queue::Queue;
+use s3mq_queue::command::Lease;
 use s3mq_queue::storage::{LakePath, Prefix};
-use s3mq_queue::{Lease, Queue};
 
 /// Delete what s3mq wrote: one queue, or everything below a prefix
 ///

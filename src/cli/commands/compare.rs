@@ -2,12 +2,12 @@
 
 use clap::Args as ClapArgs;
 
-use crate::analysis::{Comparison, Limit, RunCount, RunSet, fail_on_message};
+use crate::base::exit::{Exit, Failure};
 use crate::cli::flags::stored_results;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::output::{findings, markdown};
-use crate::terminal::console::{Styled, eprint_warning, eprint_wrapped, print_styled};
+use crate::console::terminal::{Styled, eprint_warning, eprint_wrapped, print_styled};
+use crate::judge::{Comparison, Limit, RunCount, RunSet, fail_on_message};
+use crate::report::{findings, markdown};
 
 /// Compare two sets of runs: which figures are better, worse, or indistinguishable
 ///

@@ -3,9 +3,9 @@
 use clap::Args as ClapArgs;
 use clap_complete::{Shell, generate};
 
+use crate::base::exit::Exit;
 use crate::cli::Cli;
-use crate::exit::Exit;
-use crate::terminal::console::print_verbatim;
+use crate::console::terminal::print_verbatim;
 
 /// Print the completion script of a shell
 ///

@@ -1,24 +1,21 @@
 //! `s3mq consumer`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use clap::Args as ClapArgs;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{Seconds, count, parse_seconds_or_none};
 use crate::cli::flags::client::ClientFlags;
 use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::config::{
-    CommitArgs, ConsumerFiles, FlowArgs, PollArgs, StoredConsumerArgs, SubscriptionArgs,
-    TimelineArgs,
+use crate::run::roles::process::Process;
+use crate::spec::options::{
+    CommitArgs, ConsumerFiles, FlowArgs, PercentileArgs, PollArgs, SubscriptionArgs, TimelineArgs,
 };
-use crate::model::settings::{
-    ConsumerSettings, DEFAULT_WAIT_TIMEOUT, OutputSettings, Pause, ReceiverSettings,
-};
-use crate::model::units::{Seconds, count, parse_seconds_or_none};
-use crate::roles::process::Process;
+use crate::spec::settings::{ConsumerSettings, DEFAULT_WAIT_TIMEOUT, Pause};
+use crate::spec::{KafkaSpec, QueueSpec, RunSpec, TableSpec, Target};
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 use s3mq_queue::storage::{LakePath, Needs};
@@ -27,7 +24,7 @@ use s3mq_queue::storage::{LakePath, Needs};
 ///
 /// May be started before the queue exists. With --subscription it acknowledges test messages, and
 /// exits with 2 at any other message. Writes one JSON event a line to standard output (ready,
-/// progress, received, subscription, consumed, failed).
+/// progress, received, lost, subscription, consumed, failed).
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -53,29 +50,29 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let Args {
         lake_path,
-        mut consumer,
+        consumer,
         transport,
         storage,
         role,
         output,
     } = args;
     let location = Location::new(&transport, lake_path)?;
-    consumer.poll = consumer.poll.for_client(consumer.client.client);
     consumer.check()?;
     role.serve_metrics()?;
-    let anchor = role.anchor();
+    let anchor = Anchor::now();
 
     match location {
         Location::Table(path) => {
             let store = storage.resolve_lake(&path)?;
-            let settings = consumer.resolve(anchor)?;
+            let target = consumer.table_target(!storage.no_hedging);
+            let settings = consumer.resolve(target, anchor);
             let mut _backlog_watch = None;
             // The table is not marked as holding test messages, because this consumer may read a
             // real queue, whose dead letters are real messages too.
             let connect = Box::pin(async {
                 let table = role.connect(Needs::Read, store, &path, &storage).await?;
                 if role.metrics_listen.is_some() {
-                    _backlog_watch = table.watch_backlog(&settings.receiver);
+                    _backlog_watch = table.watch_backlog(&settings);
                 }
                 Ok(table)
             });
@@ -83,10 +80,11 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             process.consume(&settings, &path.to_string(), connect).await
         }
         Location::Kafka { cluster, topic } => {
-            // Only Kafka's client batches the messages, so the producers have no commit interval.
-            consumer.commit = CommitArgs::AUTO;
-            let mut settings = consumer.resolve(anchor)?;
-            settings.output.client = None;
+            let target = Target::Kafka(KafkaSpec {
+                groups: consumer.subscription.names().to_vec(),
+                ..KafkaSpec::default()
+            });
+            let settings = consumer.resolve(target, anchor);
             let connect = Box::pin(async { cluster.topic(&topic) });
             let process = Process::standalone(role.process_options(output))?;
             process.consume(&settings, &topic, connect).await
@@ -122,21 +120,19 @@ struct ConsumerArgs {
     timeline: TimelineArgs,
 
     #[command(flatten)]
-    stored: StoredConsumerArgs,
+    percentiles: PercentileArgs,
 
     /// Where to begin: `earliest`, `latest`, `snapshot` (the rows that the table has now), a
-    /// version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h)
-    #[arg(long, value_name = "WHERE", default_value = "earliest")]
-    start: StartAt,
+    /// version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h) [default: earliest,
+    /// but without the streams that have already ended, unless you give --subscription or
+    /// --expected-messages]
+    #[arg(long, value_name = "WHERE")]
+    start: Option<StartAt>,
 
     /// Don't measure the messages that were due within this time after the first message. With
     /// --subscription, that is the first message of the run, whichever consumer gets it
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds_or_none)]
     warmup_seconds: f64,
-
-    /// Leave messages out of the figures that were due this long after the warm-up, or later
-    #[arg(long, value_name = "SECONDS", hide = true)]
-    measured_seconds: Option<Seconds>,
 
     /// Stop once for this long, then reopen the queue as a restarted consumer would. Latency is not
     /// measured until it has caught up
@@ -177,41 +173,44 @@ impl ConsumerArgs {
     /// Refuses options that can't be combined.
     fn check(&self) -> Result<(), Failure> {
         self.subscription.check(1)?;
-        self.poll.resolve(self.commit.autocommit_duration_ms)?;
+        self.poll.check()?;
         refuse_shared_files(&self.files)
     }
 
+    fn table_target(&self, hedging: bool) -> Target {
+        let mut table = TableSpec::new(self.commit.autocommit_duration_ms);
+        table.poll = self.poll.policy();
+        table.set_poll_interval(self.poll.poll_interval_ms);
+        let queue = QueueSpec {
+            subscription: self.subscription.if_named(),
+            notifications: self.poll.uses_notifications(),
+            hedging,
+            ..QueueSpec::default()
+        };
+        Target::delta(table, self.client.client, queue)
+    }
+
     /// Makes the settings from flags that were checked.
-    fn resolve(self, anchor: Anchor) -> Result<ConsumerSettings, Failure> {
-        Ok(ConsumerSettings {
-            anchor,
+    fn resolve(self, target: Target, anchor: Anchor) -> ConsumerSettings {
+        let mut spec = RunSpec::on(target);
+        spec.workload.producers = self.producers;
+        spec.timing.warmup_seconds = self.warmup_seconds;
+        spec.timing.timeline_interval = self.timeline.interval_seconds;
+        spec.timing.percentiles = self.percentiles.percentiles.clone();
+        let skips_ended_streams =
+            self.start.is_none() && !spec.has_subscription() && self.expected_messages.is_none();
+        ConsumerSettings {
+            start: self.start.unwrap_or(StartAt::Earliest),
+            skips_ended_streams,
             expected_messages: self.expected_messages,
-            producers: self.producers.into(),
-            log_frequency: self.log_frequency,
-            warmup: Duration::from_secs_f64(self.warmup_seconds),
-            measured: self.measured_seconds.map(Seconds::as_duration),
+            wait_timeout: self.wait_timeout_seconds.as_duration(),
             drain_timeout: self.drain_timeout_seconds.as_duration(),
             pause: self.pause(),
-            timeline_interval: self.timeline.interval_seconds.as_duration(),
-            args: self.stored,
-            receiver: ReceiverSettings {
-                client: self.client.client,
-                start: self.start,
-                subscription: self.subscription.settings(Default::default()),
-                wait_timeout: self.wait_timeout_seconds.as_duration(),
-                commit_interval: self.commit.interval(),
-                poll: self.poll.resolve(self.commit.autocommit_duration_ms)?,
-                uses_notifications: self.poll.uses_notifications(),
-                flow: self.flow,
-            },
-            output: OutputSettings {
-                client: Some(self.client.client),
-                files: self.files,
-                commit_interval: self.commit.autocommit_duration_ms,
-                poll: self.poll.policy(),
-                has_bursts: false,
-            },
-        })
+            flow: self.flow,
+            files: self.files,
+            log_frequency: self.log_frequency,
+            ..ConsumerSettings::new(spec, anchor, 0)
+        }
     }
 
     fn pause(&self) -> Option<Pause> {

@@ -3,22 +3,23 @@
 use clap::{ArgAction, Args as ClapArgs};
 use s3mq_queue::Maintained;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{Seconds, grouped};
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
-use crate::model::events::{Event, MaintenanceRound};
-use crate::model::units::{Seconds, grouped};
-use crate::output::queue_text::{held_back_warning, preview_lines};
-use crate::process::signals;
-use crate::roles::process::report_failure;
-use crate::terminal::console::{
+use crate::console::process::signals;
+use crate::console::terminal::{
     eprint_warning, eprint_wrapped, is_terminal, print_json, print_wrapped,
 };
+use crate::report::queue_text::{held_back_warning, preview_lines};
+use crate::results::events::{Event, MaintenanceRound};
+use crate::run::roles::process::report_failure;
+use crate::spec::options::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::storage::LakePath;
-use s3mq_queue::{ErrorKind, Queue, RetentionOptions};
+use s3mq_queue::{ErrorKind, Queue};
 
 /// Delete messages that are older than the retention from a queue, its log and the store
 ///

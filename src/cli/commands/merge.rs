@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
 
-use crate::analysis::interval_in_words;
-use crate::exit::{Exit, Failure};
-use crate::files::HlogSum;
-use crate::input;
-use crate::measure::{CONFIDENCE, Latencies};
-use crate::model::units::grouped;
-use crate::output::text_table;
-use crate::terminal::console::{eprint_warning, print_verbatim};
+use crate::base::exit::{Exit, Failure};
+use crate::base::input;
+use crate::base::measure::{CONFIDENCE, Latencies};
+use crate::base::units::grouped;
+use crate::console::terminal::{eprint_warning, print_verbatim};
+use crate::report::answer::interval_in_words;
+use crate::report::text_table;
+use crate::results::files::HlogSum;
 
 /// Add up the interval logs (.hlog) of several runs or hosts into one summary
 ///
@@ -30,7 +30,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
     let mut sum = HlogSum::default();
     for path in &args.logs {
         let name = path.display().to_string();
-        let log = input::read_result(path)
+        let log = input::read_log(path)
             .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         sum.add(&name, log).map_err(Failure::usage_from)?;
     }

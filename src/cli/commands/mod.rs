@@ -9,7 +9,6 @@ mod clean;
 mod compare;
 mod completions;
 mod consumer;
-mod layers;
 mod maintain;
 mod merge;
 mod preload;
@@ -60,7 +59,6 @@ pub(super) enum Command {
     // Producers start this command, people don't.
     #[command(hide = true)]
     Checkpoint(checkpoint::Args),
-    Layers(layers::Args),
     Merge(merge::Args),
     Report(report::Args),
     Completions(completions::Args),
@@ -91,7 +89,6 @@ impl Command {
                 Self::Stats(args) => stats::run(args).await,
                 Self::Backup(args) => backup::run(args).await,
                 Self::Clean(args) => clean::run(args, &given).await,
-                Self::Layers(args) => Err(layers::run(&args)),
                 Self::Merge(args) => merge::run(args),
                 Self::Report(args) => report::run(args).await,
                 Self::Completions(args) => Ok(completions::run(&args)),

@@ -4,16 +4,18 @@ use std::num::NonZeroU16;
 
 use clap::Args as ClapArgs;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::count;
+use crate::cli::flags::checkpoints::CheckpointArgs;
 use crate::cli::flags::role::RoleArgs;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::config::{CheckpointArgs, MAX_PRELOADED_VERSIONS, WriteArgs};
-use crate::model::units::count;
-use crate::process::signals;
-use crate::roles::process::until_stopped;
+use crate::console::process::signals;
+use crate::run::roles::process::until_stopped;
+use crate::spec::client::Client;
+use crate::spec::options::{MAX_PRELOADED_VERSIONS, WriteArgs};
 use crate::transport::delta::Preload;
+use s3mq_queue::command::{OptionalColumn, PreloadOptions, Writers};
 use s3mq_queue::storage::{LakePath, Needs};
-use s3mq_queue::{OptionalColumn, PreloadOptions, Writers};
 
 /// Age a queue: add many versions to it, with data files of one message each
 ///
@@ -75,10 +77,10 @@ fn parse_producers(text: &str) -> Result<NonZeroU16, String> {
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let options = PreloadOptions {
         versions: args.versions,
-        checkpoint_interval: args.checkpoint.checkpoint_interval,
+        checkpoint_interval: args.checkpoint.interval_or_default(Client::S3mq),
         columns: args.columns,
         append_to_existing: args.write.append_to_existing,
-        anchor: args.role.anchor(),
+        anchor: s3mq_clock::Anchor::now(),
     };
     let writers = Writers {
         producers: args.producers,
@@ -89,7 +91,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let role = &args.role;
     role.serve_metrics()?;
     let store = args.storage.resolve_lake(&args.lake_path)?;
-    let stop = signals::watch(role.exit_on_stdin_eof)?;
+    let stop = signals::stop_token()?;
     let work = Box::pin(async {
         let table = role
             .connect(Needs::Write, store, &args.lake_path, &args.storage)

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use clap::{ArgAction, Args as ClapArgs};
 
-use crate::cli::flags::checkpoints::CheckpointFlags;
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{Rate, Seconds, count, parse_signed};
+use crate::cli::flags::checkpoints::CheckpointArgs;
 use crate::cli::flags::client::ClientFlags;
 use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::schema::SchemaArgs;
@@ -12,17 +14,14 @@ use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::TextFiles;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::config::{
-    ArrivalArgs, CommitArgs, CompressibilityArgs, GroupCommitArgs, KeyArgs, MessageArgs,
-    PayloadFileArgs, PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
+use crate::run::roles::process::Process;
+use crate::spec::options::{
+    ArrivalArgs, CommitArgs, GroupCommitArgs, KeyArgs, MessageArgs, PayloadFileArgs, PollPolicy,
+    RetentionArgs, StoredProducerArgs, TimelineArgs, WriteArgs,
 };
-use crate::model::settings::{
-    DEFAULT_GRACE, ProducerSettings, TableSettings, refuse_empty_schedule,
-};
-use crate::model::units::{Rate, Seconds, count, parse_signed};
-use crate::model::workload::{RowTable, Schedule, Share};
-use crate::roles::process::Process;
+use crate::spec::settings::{DEFAULT_GRACE, ProducerSettings, refuse_empty_schedule};
+use crate::spec::workload::{MessageKeys, RowTable, Schedule, Share};
+use crate::spec::{KafkaSpec, QueueSpec, RunSpec, TableSpec, Target};
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Needs};
 
@@ -66,18 +65,25 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         output,
     } = args;
     let rows = schema.read(&producer.keying, &mut TextFiles::default())?;
-    let _copy = stored_payload::localize(&mut producer.payload_file, rows.as_ref(), &storage)?;
+    let key_field = producer.keying.key.as_deref();
+    let _copy = stored_payload::localize(
+        &mut producer.payload_file,
+        key_field,
+        rows.as_ref(),
+        &storage,
+    )?;
     let location = Location::new(&transport, lake_path)?;
     producer.check()?;
     role.serve_metrics()?;
-    let anchor = role.anchor();
+    let anchor = Anchor::now();
     let mut options = role.process_options(output);
     options.start_on_stdin = producer.start_on_stdin;
 
     match location {
         Location::Table(path) => {
             let store = storage.resolve_lake(&path)?;
-            let settings = producer.resolve(anchor, rows)?;
+            let target = producer.table_target(!storage.no_hedging);
+            let settings = producer.resolve(target, anchor, rows)?;
             let connect = Box::pin(async {
                 let table = role.connect(Needs::Write, store, &path, &storage).await?;
                 Ok(table.for_test_messages())
@@ -87,12 +93,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
                 .await
         }
         Location::Kafka { cluster, topic } => {
-            // Only Kafka's client batches the messages, so s3mq adds no interval of its own.
-            producer.commit = CommitArgs::AUTO;
-            producer.group_commit = GroupCommitArgs::OFF;
-            // Kafka gets rows as JSON.
-            let rows = None;
-            let settings = producer.resolve(anchor, rows)?;
+            let settings = producer.resolve(Target::Kafka(KafkaSpec::default()), anchor, rows)?;
             let connect = Box::pin(async { cluster.topic(&topic) });
             Process::standalone(options)?
                 .produce(&settings, connect)
@@ -147,7 +148,7 @@ struct ProducerArgs {
     poll: PollPolicy,
 
     #[command(flatten)]
-    checkpoint: CheckpointFlags,
+    checkpoint: CheckpointArgs,
 
     #[command(flatten)]
     expiry: RetentionArgs,
@@ -191,7 +192,7 @@ struct ProducerArgs {
     message: MessageArgs,
 
     #[command(flatten)]
-    compressibility: CompressibilityArgs,
+    stored: StoredProducerArgs,
 
     #[command(flatten)]
     payload_file: PayloadFileArgs,
@@ -218,44 +219,60 @@ impl std::str::FromStr for RateArg {
 impl ProducerArgs {
     /// Refuses options that can't be combined.
     fn check(&self) -> Result<(), Failure> {
-        self.schedule()?;
+        self.keying.check()?;
+        self.schedule(None)?;
         self.message.size().map_err(Failure::usage)?;
         self.group_commit.check(&self.commit)?;
         Ok(())
     }
 
+    fn table_target(&self, hedging: bool) -> Target {
+        let client = self.client.client;
+        let mut table = TableSpec::new(self.commit.autocommit_duration_ms);
+        table.producer = self.stored;
+        table.set_checkpoint_interval(self.checkpoint.checkpoint_interval, client);
+        let queue = QueueSpec {
+            has_group_commit: self.group_commit.is_on(),
+            retention: self.expiry.retention,
+            notifications: self.poll == PollPolicy::Auto,
+            hedging,
+            ..QueueSpec::default()
+        };
+        Target::delta(table, client, queue)
+    }
+
     /// Makes the settings from flags that were checked, and reads the payload file.
-    fn resolve(self, anchor: Anchor, rows: Option<RowTable>) -> Result<ProducerSettings, Failure> {
-        let records = self.payload_file.read_for(rows.as_ref())?;
+    fn resolve(
+        self,
+        target: Target,
+        anchor: Anchor,
+        rows: Option<RowTable>,
+    ) -> Result<ProducerSettings, Failure> {
+        let mut spec = RunSpec::on(target);
+        spec.workload = self.keying.workload(&self.arrival, &self.message);
+        spec.timing.timeline_interval = self.timeline.interval_seconds;
+        let key_field = self.keying.key.as_deref();
+        let records = self.payload_file.read(key_field).map_err(Failure::usage)?;
+        let schedule = self.schedule(spec.keys(records.as_ref()))?;
+        if let Some(queue) = spec.queue_mut() {
+            queue.rows = self.payload_file.as_rows(records.as_ref(), rows.as_ref())?;
+        }
         Ok(ProducerSettings {
-            anchor,
             producer_id: self.producer_id,
-            schedule: self.schedule()?,
             grace: self.grace_seconds.as_duration(),
-            commit_interval: self.commit.interval(),
-            commits_together: self.group_commit.is_on(),
-            max_batch_bytes: self.client.client.max_batch_bytes(),
-            message: self.message,
-            compression_ratio: self.compressibility.compression_ratio,
             records: records.map(Arc::new),
-            rows,
-            keys: self.keying.keys(self.arrival.seed),
-            timeline_interval: self.timeline.interval_seconds.as_duration(),
-            table: TableSettings {
-                client: self.client.client,
-                append_to_existing: self.write.append_to_existing,
-                uses_notifications: self.poll == PollPolicy::Auto,
-                checkpoint_interval: self.checkpoint.checkpoint_interval,
-                retention: self.expiry.retention,
-                keep_unacknowledged: self.keep_unacknowledged,
-            },
+            append_to_existing: self.write.append_to_existing,
+            keep_unacknowledged: self.keep_unacknowledged,
+            ..ProducerSettings::new(spec, anchor, schedule)
         })
     }
 
-    fn schedule(&self) -> Result<Schedule, Failure> {
+    fn schedule(&self, keys: Option<MessageKeys>) -> Result<Schedule, Failure> {
         let ArrivalArgs { arrival, seed } = self.arrival;
-        let keys = self.keying.keys(seed);
-        let share = self.keying.partition_by.apply_to(self.schedule_share, keys);
+        let share = self
+            .keying
+            .partition_by
+            .apply_to(self.schedule_share.clone(), keys);
         let schedule = match (self.rate, self.messages, self.seconds_to_stream) {
             (RateArg::Max, ..) if share != Share::WHOLE => {
                 return Err(Failure::usage(
@@ -280,7 +297,7 @@ impl ProducerArgs {
             (RateArg::Max, None, Some(seconds)) => Schedule::FloodFor(seconds),
             (_, None, None) => return Err(Failure::usage("give --duration or --messages")),
         };
-        refuse_empty_schedule(schedule)?;
+        refuse_empty_schedule(&schedule)?;
         Ok(schedule)
     }
 }

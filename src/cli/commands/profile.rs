@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use clap::Args as ClapArgs;
 use tempfile::NamedTempFile;
 
+use crate::base::exit::{Exit, Failure};
 use crate::cli::given_file::cannot_use;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::variable;
-use crate::exit::{Exit, Failure};
-use crate::model::kafka::{KafkaArgs, Property};
-use crate::process::signals;
-use crate::profile::Profile;
-use crate::terminal::console::{eprint_warning, print_verbatim};
+use crate::console::process::signals;
+use crate::console::terminal::{eprint_warning, print_verbatim};
+use crate::spec::kafka::{KafkaArgs, Property};
 use crate::transport::kafka::Cluster;
+use crate::transport::profile::Profile;
 
 /// Describe an existing Kafka topic as a file for --config
 ///

@@ -1,10 +1,10 @@
 //! `s3mq receive`.
 
+use crate::base::exit::{Exit, Failure};
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::{StorageArgs, UncheckedStore};
-use crate::exit::{Exit, Failure};
-use crate::messages::{ReceiveOptions, receive};
-use crate::process::signals;
+use crate::console::process::signals;
+use crate::tools::{ReceiveOptions, receive};
 use crate::transport::delta::connect_offering_creation;
 use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{Queue, StartAt};

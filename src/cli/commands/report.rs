@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args as ClapArgs;
 
-use crate::analysis::ResultSet;
+use crate::base::exit::{Exit, Failure};
 use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::files::PartialFile;
-use crate::files::ownership::REPORT;
-use crate::output::{markdown, page, short_answer};
-use crate::terminal::console::{eprint_warning, print_styled, print_verbatim};
+use crate::console::terminal::{eprint_warning, print_styled, print_verbatim};
+use crate::judge::ResultSet;
+use crate::report::{markdown, page, short_answer};
+use crate::results::files::PartialFile;
+use crate::results::files::ownership::{REPORT, is_foreign};
 
 /// Draw the results of a bench, or of several, as one HTML file
 ///
@@ -59,7 +59,10 @@ fn report(args: Args, downloads: &Downloads) -> Result<Exit, Failure> {
             None => print_verbatim(text.trim_end()),
         }
     } else {
-        let output = args.output.unwrap_or_else(|| REPORT.into());
+        let output = match args.output {
+            Some(output) => output,
+            None => default_output()?,
+        };
         let extension = output.extension().unwrap_or_default().to_ascii_lowercase();
         let text = match extension.to_str() {
             Some("md") => markdown::render_results(&results, &answer),
@@ -77,6 +80,17 @@ fn report(args: Args, downloads: &Downloads) -> Result<Exit, Failure> {
         print_styled(&summary.map(|text| downloads.with_addresses(text)));
     }
     Ok(Exit::Ok)
+}
+
+/// The usual file of a report. The user hasn't named it, so it must not be a file of theirs.
+fn default_output() -> Result<PathBuf, Failure> {
+    if is_foreign(Path::new(REPORT)) {
+        return Err(Failure::usage(format!(
+            "{REPORT} wasn't written by s3mq, and the report would replace it; move it, or name \
+             a file with --output"
+        )));
+    }
+    Ok(REPORT.into())
 }
 
 fn write_text(output: &Path, text: &str) -> Result<(), Failure> {

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use s3mq_queue::rows::{Proposal, Sample};
 use s3mq_system::Stream;
 
-use crate::exit::{Exit, Failure};
-use crate::input::{self, MAX_MESSAGE_BYTES, PayloadFormat, Splitter};
-use crate::terminal::console::{eprint_warning, print_verbatim};
+use crate::base::exit::{Exit, Failure};
+use crate::base::input::{self, MAX_MESSAGE_BYTES, PayloadFormat, Splitter};
+use crate::console::terminal::{eprint_warning, print_verbatim};
 
 /// Propose a schema that all rows of a sample fit
 ///

@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::grouped;
 use crate::cli::given_file;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::{StorageArgs, UncheckedStore};
-use crate::exit::{Exit, Failure};
-use crate::messages::{SendOptions, send};
-use crate::model::units::grouped;
-use crate::process::signals;
-use crate::terminal::console::eprint_wrapped;
+use crate::console::process::signals;
+use crate::console::terminal::eprint_wrapped;
+use crate::tools::{SendOptions, send};
 use crate::transport::delta::Table;
 use s3mq_queue::Schema;
 use s3mq_queue::storage::{LakePath, Needs};

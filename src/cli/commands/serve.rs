@@ -5,14 +5,14 @@ use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{mebibytes, parse_address};
 use crate::cli::flags::faults::FaultArgs;
 use crate::cli::flags::store_model::ModelArgs;
 use crate::cli::storage::variable;
-use crate::exit::{Exit, Failure};
-use crate::model::units::{mebibytes, parse_address};
-use crate::process::signals;
-use crate::terminal::advice::quoted;
-use crate::terminal::console::{print_faults, print_verbatim};
+use crate::console::advice::quoted;
+use crate::console::process::signals;
+use crate::console::terminal::{print_faults, print_verbatim};
 use crate::transport::delta::fault_counts;
 use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
 

@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use clap::Args as ClapArgs;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::grouped;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::model::units::grouped;
-use crate::output::queue_text::{held_back_warning, summary_lines};
-use crate::output::text_table_pointing_to;
-use crate::process::signals;
-use crate::terminal::console::{eprint_warning, print_json, print_verbatim};
+use crate::console::process::signals;
+use crate::console::terminal::{eprint_warning, print_json, print_verbatim};
+use crate::report::queue_text::{held_back_warning, summary_lines};
+use crate::report::text_table_pointing_to;
 use crate::transport::delta::connect_store;
+use s3mq_queue::command::SubscriptionStats;
 use s3mq_queue::storage::LakePath;
-use s3mq_queue::{Error, ErrorKind, Queue, SubscriptionName, SubscriptionStats};
+use s3mq_queue::{Error, ErrorKind, Queue, SubscriptionName};
 
 /// Show the backlog and the consumers of each subscription of a queue
 ///
@@ -23,10 +24,11 @@ use s3mq_queue::{Error, ErrorKind, Queue, SubscriptionName, SubscriptionStats};
 /// Without --json, --watch and --subscription, it also describes the whole queue, for which it
 /// reads the last checkpoint and the log entries after it.
 ///
-/// `backlog` counts the messages that aren't acknowledged, and `unacknowledged` counts those of
-/// them that were passed to handlers or are next in line. These lie between the positions
-/// `acknowledged until` and `read until`. `versions behind` counts from `acknowledged until` to the
-/// end of the queue. `ack holes` are the gaps that unacknowledged messages leave in the cursor.
+/// `backlog` counts the messages that aren't acknowledged, and `oldest` is the time since the first
+/// of them was committed. `unacknowledged` counts those that were passed to handlers or are next in
+/// line. These lie between the positions `acknowledged until` and `read until`. `versions behind`
+/// counts from `acknowledged until` to the end of the queue. `ack holes` are the gaps that
+/// unacknowledged messages leave in the cursor.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -156,6 +158,7 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
         ("subscription", stats.name.to_string()),
         ("type", stats.subscription_type.to_string()),
         ("backlog", grouped(stats.backlog)),
+        ("oldest", age_cell(stats.oldest_unacknowledged_seconds)),
         ("unacknowledged", grouped(stats.unacknowledged)),
         ("acknowledged until", stats.mark_delete_position.to_string()),
         ("read until", stats.read_position.to_string()),
@@ -167,4 +170,11 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
             stats.held_by.clone().unwrap_or_else(|| "nobody".to_owned()),
         ),
     ]
+}
+
+fn age_cell(seconds: Option<u64>) -> String {
+    match seconds {
+        Some(seconds) => format!("{} s", grouped(seconds)),
+        None => "-".to_owned(),
+    }
 }

@@ -2,12 +2,12 @@
 
 use clap::{Args as ClapArgs, ValueEnum};
 
+use crate::base::exit::{Exit, Failure};
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::values::parse_start;
 use crate::cli::storage::StorageArgs;
-use crate::exit::{Exit, Failure};
-use crate::process::signals;
-use crate::terminal::console::print_verbatim;
+use crate::console::process::signals;
+use crate::console::terminal::print_verbatim;
 use crate::transport::delta::{connect_store, resolve_start};
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{Position, Queue, StartAt, SubscriptionName};

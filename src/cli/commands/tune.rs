@@ -2,20 +2,21 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{ObjectiveArgs, Purpose, RunFlags, RunLength, Setup, SetupArgs};
-use crate::analysis::{RunContext, interval_name};
-use crate::bench::{duration, tune};
+use super::bench::{ObjectiveArgs, Purpose, RunLength, Setup, SetupArgs};
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{Rate, Seconds};
 use crate::cli::declarations::declared;
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
-use crate::exit::{Exit, Failure};
-use crate::model::assertion::Assertion;
-use crate::model::config::{CommitInterval, defaults};
-use crate::model::record::CommandKind;
-use crate::model::run::RunSettings;
-use crate::model::units::{Rate, Seconds};
-use crate::model::variant::Variant;
-use crate::terminal::advice;
-use crate::terminal::console::print_verbatim;
+use crate::console::advice;
+use crate::console::terminal::print_verbatim;
+use crate::judge::interval_name;
+use crate::results::record::CommandKind;
+use crate::run::bench::{duration, tune};
+use crate::spec::assertion::Assertion;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
+use crate::spec::variant::Variant;
+use crate::spec::{RunSpec, TransportKind};
 
 /// Find the cheapest commit interval that meets an objective at one rate
 ///
@@ -73,14 +74,17 @@ pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Fa
 
     // Only whole commit intervals are measured, so the longest interval needs the longest run.
     let slowest = longest_interval(&args.commit_intervals);
-    let slowest_run = RunSettings {
-        commit_interval: slowest,
-        ..args.setup.run.unchecked()
+    let with_slowest = |mut spec: RunSpec| {
+        if let Some(table) = spec.table_mut() {
+            table.commit_interval = slowest;
+        }
+        spec
     };
+    let slowest_run = with_slowest(args.setup.unchecked_spec(TransportKind::Delta));
     if given.origin("duration") == OptionOrigin::Default
         && let Some(needed) =
             duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
-        && slowest_run.duration < needed
+        && slowest_run.timing.duration < needed
         && needed <= limit
     {
         args.setup.run.length = RunLength::Fixed(needed);
@@ -90,15 +94,9 @@ pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Fa
     // A variable may have the list of a bench, which would make variants.
     args.setup.run.commit_intervals = args.setup.run.commit_intervals.longest().into();
     let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
-    let run = setup.config().info.settings.clone();
+    let run = setup.config().info.spec.clone();
     // The objective is checked against the longest interval.
-    objective.check(
-        &RunSettings {
-            commit_interval: slowest,
-            ..run.clone()
-        },
-        &[args.rate],
-    )?;
+    objective.check(&with_slowest(run.clone()), &[args.rate])?;
     setup.set_goals(&[args.rate], &objective);
     let objective = objective.all();
 
@@ -112,7 +110,7 @@ pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Fa
         args.rate,
         &args.commit_intervals,
         limit,
-        |best: &RunContext| {
+        |best: &RunInfo| {
             let command = bench_command(args.rate, best, &objective, &run, given);
             print_verbatim(&format!("to confirm it in a longer run:\n    {command}"));
         },
@@ -134,22 +132,22 @@ fn longest_interval(intervals: &[CommitInterval]) -> CommitInterval {
 /// other options from this `tune` command.
 fn bench_command(
     rate: Rate,
-    best: &RunContext,
+    best: &RunInfo,
     objective: &[Assertion],
-    run: &RunSettings,
+    spec: &RunSpec,
     given: &GivenOptions,
 ) -> String {
     let mut words = vec![format!(
         "s3mq bench --rate {rate} --commit-interval {}",
-        interval_name(best.commit_interval()).replace(' ', "")
+        interval_name(best.spec.commit_interval()).replace(' ', "")
     )];
-    if best.has_group_commit() {
+    if best.spec.has_group_commit() {
         words.push("--group-commit".to_owned());
-    } else if run.producers > run.tables {
+    } else if spec.workload.producers > spec.workload.tables {
         words.push("--group-commit=false".to_owned());
     }
-    if let Some(needed) = duration::needed_duration(objective, &[rate], run)
-        && needed > defaults::<RunFlags>().length.seconds()
+    if let Some(needed) = duration::needed_duration(objective, &[rate], spec)
+        && needed > RunLength::DEFAULT.seconds()
     {
         words.push(duration::duration_flag(needed));
     }

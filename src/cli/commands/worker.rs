@@ -2,20 +2,20 @@
 
 use clap::Args as ClapArgs;
 
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::Seconds;
 use crate::cli::VERSION;
 use crate::cli::flags::transport::names_a_cluster;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{StorageArgs, connect};
 use crate::cli::store_access::{measure_access, traits_of};
-use crate::exit::{Exit, Failure};
-use crate::launch::fleet::{Registration, Run, work};
-use crate::launch::local::{Local, StoreFlags};
-use crate::model::fleet::{JOIN_TIMEOUT, Side};
-use crate::model::kafka::KafkaArgs;
-use crate::model::units::Seconds;
-use crate::process::signals;
-use crate::terminal::console::print_verbatim;
+use crate::console::process::signals;
+use crate::console::terminal::print_verbatim;
+use crate::results::fleet::{JOIN_TIMEOUT, Side};
+use crate::run::launch::fleet::{Registration, RunPrefix, work};
+use crate::run::launch::local::{Local, StoreFlags};
+use crate::spec::kafka::KafkaArgs;
 use crate::transport::kafka::Cluster;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::LakePath;
@@ -83,7 +83,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
         args.verbose,
     );
 
-    let run = Run::new(store, &args.run.prefix);
+    let run = RunPrefix::new(store, &args.run.prefix);
     let mut registration = Registration::new(VERSION, args.name, args.role);
     registration.access = access;
     registration.kafka = cluster.as_ref().map(Cluster::describe);

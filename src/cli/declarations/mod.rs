@@ -3,10 +3,11 @@
 //! `--config` read these declarations.
 //!
 //! The option's field in an `Args` type only parses and describes its value. Several of those types
-//! are released, or belong to layers that know nothing of commands. A test checks that the fields
-//! and the declarations agree.
+//! belong to layers that know nothing of commands. A test checks that the fields and the
+//! declarations agree.
 
 pub(super) mod commands;
+mod lacks;
 mod options;
 mod values;
 
@@ -15,7 +16,7 @@ use std::sync::LazyLock;
 use clap::Arg;
 
 use self::commands::{Commands, SWEEPS, includes};
-use crate::model::result::TransportKind;
+use crate::spec::TransportKind;
 
 static DECLARATIONS: LazyLock<Vec<Declaration>> = LazyLock::new(options::all);
 
@@ -79,8 +80,25 @@ struct Skip {
 /// The values of an option that only our own client takes.
 struct OwnClient {
     has_value: fn(&str) -> bool,
-    /// A relative clause about the client `deltalake`.
-    reason: &'static str,
+    lack: Lack,
+}
+
+/// Something that the client `deltalake` can't do.
+#[derive(Clone, Copy)]
+pub(super) struct Lack {
+    /// A relative clause about that client.
+    pub(super) reason: &'static str,
+    pub(super) beside_ours: BesideOurs,
+}
+
+/// What becomes of such an option in a bench that also has our client.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum BesideOurs {
+    Refused,
+    /// The library runs without it. The text names it in a sentence.
+    LeftOut(&'static str),
+    /// The option applies to both clients.
+    Shared,
 }
 
 /// A heading of `--help`.
@@ -172,9 +190,9 @@ impl Declaration {
     }
 
     /// `None` if the client `deltalake` takes this `value`.
-    pub(super) fn why_deltalake_lacks(&self, value: &str) -> Option<&'static str> {
-        let OwnClient { has_value, reason } = self.own_client.as_ref()?;
-        if has_value(value) { Some(reason) } else { None }
+    pub(super) fn lack_of_deltalake(&self, value: &str) -> Option<Lack> {
+        let OwnClient { has_value, lack } = self.own_client.as_ref()?;
+        has_value(value).then_some(*lack)
     }
 
     pub(super) fn can_vary_in(&self, command: &str) -> bool {
@@ -265,14 +283,14 @@ impl Declaration {
         self
     }
 
-    /// Makes the client `deltalake` refuse the option.
-    fn own_client(self, reason: &'static str) -> Self {
-        self.own_client_if(values::is_any, reason)
+    /// Says that the client `deltalake` lacks the option.
+    fn own_client(self, lack: Lack) -> Self {
+        self.own_client_if(values::is_any, lack)
     }
 
-    /// Makes the client `deltalake` refuse some values of the option.
-    fn own_client_if(mut self, has_value: fn(&str) -> bool, reason: &'static str) -> Self {
-        self.own_client = Some(OwnClient { has_value, reason });
+    /// Says that the client `deltalake` lacks some values of the option.
+    fn own_client_if(mut self, has_value: fn(&str) -> bool, lack: Lack) -> Self {
+        self.own_client = Some(OwnClient { has_value, lack });
         self
     }
 

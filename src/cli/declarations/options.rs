@@ -12,17 +12,10 @@ use super::commands::{
     SERVE, STATS, SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
 };
 use super::values::{
-    asserts_cost, compares_cost, includes_delta, is_adaptive, is_any, is_auto,
-    is_list_of_intervals, is_on, is_snapshot,
+    asserts_cost, compares_cost, includes_delta, is_any, is_auto, is_list_of_intervals, is_on,
+    is_snapshot,
 };
-use super::{Declaration, IfUnused, option};
-
-// Why the client `deltalake` refuses several options.
-const NO_FORECAST: &str =
-    "whose commits slow down as the log grows, so no run predicts its monthly cost";
-const NO_RETENTION: &str = "which expires no messages";
-const NO_SUBSCRIPTIONS: &str = "which has no subscriptions";
-const PLAIN_READER: &str = "which only reads the added files one after another";
+use super::{Declaration, IfUnused, lacks, option};
 
 pub(super) fn all() -> Vec<Declaration> {
     let topics = [
@@ -75,12 +68,12 @@ fn rates() -> Vec<Declaration> {
 fn objective() -> Vec<Declaration> {
     vec![
         option("slo", Objective, &[RUNS])
-            .own_client_if(asserts_cost, NO_FORECAST)
+            .own_client_if(asserts_cost, lacks::COST_LIMITS)
             .own_to_tune()
             .value(Conditions)
             .summary(&[BENCH, SEARCHES], "The objective: 'p99<1s', 'cost<50'"),
         option("assert", Objective, &[RUNS])
-            .own_client_if(asserts_cost, NO_FORECAST)
+            .own_client_if(asserts_cost, lacks::COST_LIMITS)
             .own_to_tune()
             .value(Conditions)
             .summary(&[BENCH], "Exit with 4 unless this holds: 'p99<1s'"),
@@ -88,7 +81,7 @@ fn objective() -> Vec<Declaration> {
         // A plan compares nothing, and so must not ask for the --baseline that these limits need.
         option("fail-on", Objective, &[SWEEPS])
             .also(General, &[COMPARE])
-            .own_client_if(compares_cost, NO_FORECAST)
+            .own_client_if(compares_cost, lacks::COST_REGRESSIONS)
             .value(Conditions)
             .if_unused(IfUnused::Warn)
             .skipped_by(&[PLAN], is_any)
@@ -103,7 +96,7 @@ fn workload() -> Vec<Declaration> {
         option("vary", Workload, &[SWEEPS])
             .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
         option("duration", Workload, &[RUNS, PRODUCER])
-            .own_client_if(is_auto, "whose latency may rise as long as a run lasts")
+            .own_client_if(is_auto, lacks::AUTO_DURATION)
             .own_to_tune()
             .varies()
             .replaced_by(&[CAPACITY], is_auto)
@@ -139,11 +132,15 @@ fn messages() -> Vec<Declaration> {
         message("payload-format"),
         message("compression-ratio").summary(&[PLAN], "How well your messages compress: 4"),
         message("keys").summary(&[PRODUCER], "Give messages one of this many keys"),
+        // A user of `send` may have exported the variable.
+        message("key")
+            .also(General, &[PIPES])
+            .without_variable_in(&[RUNS, PRODUCER]),
         message("key-distribution"),
         message("partition-by"),
         message("schema")
             .also(General, &[SEND])
-            .own_client("which sends no typed rows")
+            .own_client(lacks::ROWS)
             .summary(
                 &[RUNS, PRODUCER],
                 "Send your messages as rows of this schema",
@@ -183,7 +180,7 @@ fn table() -> Vec<Declaration> {
             .summary(&[CONSUMER], "The producers' time between commits"),
         table("group-commit", &[RUNS, PRODUCER, SEND])
             .also(General, &[PRELOAD])
-            .own_client_if(is_on, "whose producers each commit alone")
+            .own_client_if(is_on, lacks::GROUP_COMMIT)
             .own_to_tune()
             .varies()
             .without_variable_in(&[SEND])
@@ -194,17 +191,17 @@ fn table() -> Vec<Declaration> {
             .varies(),
         table("retention", &[RUNS, PRODUCER])
             .also(General, &[MAINTAIN])
-            .own_client(NO_RETENTION)
+            .own_client(lacks::RETENTION)
             .prices_kafka()
             .varies()
             .summary(&[RUNS, MAINTAIN], "How long messages are kept: 1h, 7d"),
         option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
-            .own_client(NO_RETENTION)
+            .own_client(lacks::RETENTION)
             .summary(&[MAINTAIN], "Wait for subscriptions [default: true]"),
         table("preload-versions", &[RUNS]).varies(),
         table("append-to-existing", &[PRODUCER, SEND])
             .also(General, &[PRELOAD, CHECKPOINT])
-            .own_client("which writes only to its own tables"),
+            .own_client(lacks::OTHER_TABLES),
         table("data-encoding", &[RUNS, PRODUCER]).varies(),
         table("data-compression", &[RUNS, PRODUCER, SEND])
             .varies()
@@ -217,12 +214,12 @@ fn consuming() -> Vec<Declaration> {
     let flow = |name| {
         option(name, Flow, &[CONSUMER])
             .only(Delta)
-            .own_client(PLAIN_READER)
+            .own_client(lacks::READING_OPTIONS)
     };
     let polling = |name| option(name, Polling, &[RUNS, CONSUMER]).only(Delta);
     vec![
         option("start", General, &[CONSUMER, RECEIVE])
-            .own_client_if(is_snapshot, PLAIN_READER)
+            .own_client_if(is_snapshot, lacks::READING_OPTIONS)
             .summary(
                 &[CONSUMER, RECEIVE],
                 "earliest, latest, snapshot, version, time",
@@ -233,10 +230,7 @@ fn consuming() -> Vec<Declaration> {
         option("pause-after-seconds", General, &[CONSUMER]),
         option("wait-timeout-seconds", Timeouts, &[CONSUMER]),
         option("drain-timeout-seconds", Timeouts, &[RUNS, CONSUMER]).varies(),
-        polling("poll")
-            .also(General, &[PRODUCER])
-            .own_client_if(is_adaptive, "which polls at fixed times")
-            .varies(),
+        polling("poll").also(General, &[PRODUCER]).varies(),
         polling("poll-interval-ms").varies(),
         flow("max-inflight-messages"),
         flow("max-inflight-bytes"),
@@ -248,7 +242,7 @@ fn consuming() -> Vec<Declaration> {
 fn subscription() -> Vec<Declaration> {
     let common = |name| {
         option(name, Subscription, &[RUNS, CONSUMER])
-            .own_client(NO_SUBSCRIPTIONS)
+            .own_client(lacks::SUBSCRIPTIONS)
             .varies()
     };
     let delivery = |name| common(name).only(Delta);
@@ -286,7 +280,6 @@ fn measurement() -> Vec<Declaration> {
         option("percentiles", Measurement, &[RUNS, CONSUMER]),
         option("warmup-seconds", Measurement, &[RUNS, CONSUMER]),
         option("log-frequency", Measurement, &[CONSUMER]),
-        option("measured-seconds", General, &[CONSUMER]),
         option("round-trips", General, &[CHECK]).only(Delta),
     ]
 }
@@ -325,7 +318,7 @@ fn output() -> Vec<Declaration> {
 fn cost() -> Vec<Declaration> {
     vec![
         option("average-rate", Cost, &[RUNS])
-            .own_client(NO_FORECAST)
+            .own_client(lacks::AVERAGE_RATE)
             .summary(&[RUNS], "Average rate, for storage and cost"),
         // A bench runs on one store, but a plan needs none.
         option("prices", Cost, &[RUNS])
@@ -351,7 +344,6 @@ fn embedded_store() -> Vec<Declaration> {
             "Imitate s3-standard, s3-express or minio-lan",
         ),
         embedded("faults").if_unused(IfUnused::Refuse),
-        embedded("delay").if_unused(IfUnused::Refuse),
         option("listen", General, &[SERVE]),
         option("max-object-mib", General, &[SERVE]),
         option("max-memory-mib", General, &[SERVE]),
@@ -407,7 +399,10 @@ fn kafka() -> Vec<Declaration> {
             .summary(SHOWING, "Kafka's brokers"),
         profiled("kafka-topic"),
         profiled("kafka-properties"),
-        profiled("kafka-config").value(Properties).varies(),
+        profiled("kafka-config")
+            .value(Properties)
+            .prices_kafka()
+            .varies(),
         kafka("kafka-partitions").prices_kafka().varies(),
         kafka("kafka-replication-factor").prices_kafka().varies(),
     ]
@@ -437,8 +432,7 @@ fn process() -> Vec<Declaration> {
         process("metrics-listen")
             .also(General, &[PIPES])
             .without_variable_in(&[PIPES]),
-        process("clock-anchor"),
-        process("exit-on-stdin-eof").also(General, &[CHECKPOINT, MAINTAIN, SERVE]),
+        option("exit-on-stdin-eof", General, &[CHECKPOINT, MAINTAIN, SERVE]),
         file("config").summary(&[RUNS, CHECK], "Read options from a TOML file"),
         file("print-config"),
     ]
@@ -452,7 +446,6 @@ fn send_and_receive() -> Vec<Declaration> {
         option("key-delimiter", General, &[PIPES])
             .summary(&[SEND], "Split each message into key and data here")
             .summary(&[RECEIVE], "Print keys too, followed by this delimiter"),
-        option("key", General, &[PIPES]),
         option("add-columns", General, &[SEND])
             .summary(&[SEND], "Add the columns that the queue lacks"),
         option("rejected", General, &[SEND])

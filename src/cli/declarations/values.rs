@@ -1,12 +1,10 @@
 //! Recognizes the values for which a declaration makes an exception.
 
-use clap::ValueEnum;
-
-use crate::analysis::Limit;
 use crate::cli::commands::bench::{CommitIntervals, RunLength};
 use crate::cli::parsing::values::{parse_start, parse_switch};
-use crate::model::assertion::Assertion;
-use crate::model::config::{CommitInterval, PollPolicy};
+use crate::judge::Limit;
+use crate::spec::assertion::Assertion;
+use crate::spec::options::CommitInterval;
 use s3mq_queue::StartAt;
 
 pub(super) fn is_any(_value: &str) -> bool {
@@ -28,10 +26,6 @@ pub(super) fn is_list_of_intervals(text: &str) -> bool {
 
 pub(super) fn is_on(switch: &str) -> bool {
     parse_switch(switch) == Ok(true)
-}
-
-pub(super) fn is_adaptive(poll: &str) -> bool {
-    PollPolicy::from_str(poll, true) == Ok(PollPolicy::Adaptive)
 }
 
 pub(super) fn is_snapshot(start: &str) -> bool {

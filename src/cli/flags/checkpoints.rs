@@ -2,27 +2,22 @@
 
 use clap::Args;
 
-use crate::model::client::Client;
-use crate::model::units::count;
+use crate::base::units::count;
+use crate::spec::client::Client;
 
 #[derive(Clone, Debug, Args)]
-pub(crate) struct CheckpointFlags {
+pub(crate) struct CheckpointArgs {
     /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
     /// more. 0 disables checkpoints. They are written in the background. The client deltalake
-    /// writes one at exactly this interval, within the commit [default: 1000, and extra checkpoints
+    /// writes one at exactly this interval [default: 1000, and extra checkpoints
     /// if the table has retention; 100 for deltalake]
     #[arg(long, value_name = "VERSIONS", value_parser = count::<u64>(0..))]
     pub(crate) checkpoint_interval: Option<u64>,
 }
 
-impl CheckpointFlags {
+impl CheckpointArgs {
     pub(crate) fn interval_or_default(&self, client: Client) -> u64 {
         self.checkpoint_interval
             .unwrap_or(client.default_checkpoint_interval())
-    }
-
-    /// Whether the flag was given with the value that it has by default.
-    pub(crate) fn names_default(&self, client: Client) -> bool {
-        self.checkpoint_interval == Some(client.default_checkpoint_interval())
     }
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::model::client::Client;
+use crate::spec::client::Client;
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ClientFlags {

@@ -1,15 +1,13 @@
 //! The options that inject faults into the embedded server.
 
-use std::fmt::Display;
 use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::base::exit::Failure;
+use crate::base::input;
 use crate::cli::given_file::cannot_use;
-use crate::compat::names::DelayArgs;
-use crate::exit::Failure;
-use crate::input;
-use crate::model::result;
+use crate::spec::info;
 use s3mq_server::{Faults, FaultsError};
 
 /// Faults of the embedded server.
@@ -19,13 +17,10 @@ pub(crate) struct FaultArgs {
     /// stalls. The TOML file has rules that say which requests get which fault (docs/simulating.md)
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
-
-    #[command(flatten)]
-    pub(crate) delays: DelayArgs,
 }
 
 impl FaultArgs {
-    /// Reads the fault rules from the `--faults` file and `--delay`; `None` if there are none.
+    /// Reads the fault rules from the `--faults` file; `None` if there are none.
     pub(crate) fn faults(&self) -> Result<Option<Faults>, Failure> {
         self.read(|_| Ok(()))
     }
@@ -37,55 +32,33 @@ impl FaultArgs {
 
     /// Describes the `--faults` file for the result files. `faults` are the rules that were read
     /// from that file.
-    pub(crate) fn described(&self, faults: &Faults) -> result::FaultRules {
-        result::FaultRules {
+    pub(crate) fn described(&self, faults: &Faults) -> info::FaultRules {
+        info::FaultRules {
             file: self.name(),
             seed: faults.seed(),
             rules: faults.written().to_vec(),
         }
     }
 
-    /// The flag that the rules come from.
-    pub(crate) fn flag(&self) -> &'static str {
-        if self.faults.is_some() {
-            "--faults"
-        } else {
-            "--delay"
+    /// The `--faults` path as typed; empty without that option.
+    pub(crate) fn name(&self) -> String {
+        match &self.faults {
+            Some(path) => path.display().to_string(),
+            None => String::new(),
         }
     }
 
-    /// A label for the fault rules: the `--faults` path as typed, followed by any `--delay`. It is
-    /// empty if neither option was given.
-    pub(crate) fn name(&self) -> String {
-        let path = self.faults.iter().map(|path| path.display().to_string());
-        path.chain(self.delays.name()).collect::<Vec<_>>().join(" ")
-    }
-
-    /// Reads the rules of the file, which must pass `check`, and adds the rules of `--delay`.
+    /// Reads the rules of the file, which must pass `check`.
     fn read(
         &self,
         check: impl Fn(&Faults) -> Result<(), FaultsError>,
     ) -> Result<Option<Faults>, Failure> {
-        let mut file_text = String::new();
-        let mut file_faults = None;
-        if let Some(path) = &self.faults {
-            file_text =
-                input::read_text(path).map_err(|error| cannot_use("--faults", path, &error))?;
-            let faults =
-                Faults::parse(&file_text).map_err(|error| cannot_use("--faults", path, &error))?;
-            check(&faults).map_err(|error| cannot_use("--faults", path, &error))?;
-            file_faults = Some(faults);
-        }
-        if self.delays.name().is_none() {
-            return Ok(file_faults);
-        }
-
-        let text = self.delays.added_to(&file_text).map_err(invalid_delay)?;
-        let faults = Faults::parse(&text).map_err(invalid_delay)?;
+        let Some(path) = &self.faults else {
+            return Ok(None);
+        };
+        let text = input::read_text(path).map_err(|error| cannot_use("--faults", path, &error))?;
+        let faults = Faults::parse(&text).map_err(|error| cannot_use("--faults", path, &error))?;
+        check(&faults).map_err(|error| cannot_use("--faults", path, &error))?;
         Ok(Some(faults))
     }
-}
-
-fn invalid_delay(error: impl Display) -> Failure {
-    Failure::usage(format!("--delay: {error}"))
 }

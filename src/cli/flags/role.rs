@@ -6,14 +6,13 @@ use std::net::SocketAddr;
 use clap::Args as ClapArgs;
 
 use super::transport::TransportArgs;
+use crate::base::exit::Failure;
+use crate::base::units::parse_address;
 use crate::cli::storage::{StorageArgs, connect_for};
-use crate::exit::Failure;
-use crate::metrics;
-use crate::model::units::parse_address;
-use crate::roles::process::{StandaloneOptions, usable_anchor};
+use crate::console::metrics;
+use crate::run::roles::process::StandaloneOptions;
 use crate::transport::delta::{Table, connect_store};
 use crate::transport::kafka::Cluster;
-use s3mq_clock::Anchor;
 use s3mq_queue::storage::{self, LakePath, Needs};
 
 /// What the roles share.
@@ -31,16 +30,6 @@ pub(crate) struct RoleArgs {
     /// served]
     #[arg(long, value_name = "IP:PORT", value_parser = parse_address)]
     pub metrics_listen: Option<SocketAddr>,
-
-    /// The clock readings that timestamps count from, so that two processes on one host agree
-    /// [default: read at start]
-    #[arg(long, hide = true, value_name = "WALL_US:MONOTONIC_NS:BOOT_ID")]
-    pub clock_anchor: Option<Anchor>,
-
-    /// Stop when standard input is closed, which means that the bench that started this process is
-    /// gone
-    #[arg(long, hide = true)]
-    pub exit_on_stdin_eof: bool,
 }
 
 /// What a producer or a consumer prints.
@@ -52,13 +41,6 @@ pub(crate) struct ProgressArgs {
 }
 
 impl RoleArgs {
-    pub(crate) fn anchor(&self) -> Anchor {
-        match &self.clock_anchor {
-            Some(anchor) => usable_anchor(anchor),
-            None => Anchor::now(),
-        }
-    }
-
     /// Starts to serve metrics, if `--metrics-listen` asks for them.
     pub(crate) fn serve_metrics(&self) -> Result<(), Failure> {
         if let Some(address) = self.metrics_listen {
@@ -71,7 +53,6 @@ impl RoleArgs {
         StandaloneOptions {
             quiet: self.quiet,
             progress: output.progress,
-            exit_on_stdin_eof: self.exit_on_stdin_eof,
             start_on_stdin: false,
         }
     }

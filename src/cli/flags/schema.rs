@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use crate::base::exit::Failure;
 use crate::cli::given_file::{self, TextFiles};
-use crate::exit::Failure;
-use crate::model::config::KeyArgs;
-use crate::model::workload::{KeyColumn, RowTable};
+use crate::spec::options::KeyArgs;
+use crate::spec::workload::{KeyColumn, RowTable};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SchemaArgs {
@@ -30,8 +30,9 @@ impl SchemaArgs {
         let Some(path) = &self.schema else {
             return Ok(None);
         };
-        let key_column = match keys.count() {
-            Some(_) => KeyColumn::Added,
+        let key_column = match &keys.key {
+            Some(column) => KeyColumn::Given(column),
+            None if keys.keys.is_some() => KeyColumn::Added,
             None => KeyColumn::Omitted,
         };
         let table = files.read("--schema", path, |json| RowTable::new(json, key_column))?;

@@ -2,11 +2,11 @@
 
 use clap::Args;
 
+use crate::base::exit::Failure;
+use crate::base::input;
 use crate::cli::given_file::cannot_use;
 use crate::cli::parsing::values::built_in_name;
-use crate::exit::Failure;
-use crate::input;
-use crate::model::result;
+use crate::spec::info;
 use s3mq_server::Model;
 
 /// The latency model of the embedded server.
@@ -48,8 +48,8 @@ fn read_model(name: &str) -> Result<Model, String> {
 }
 
 /// The description of a model in the result files.
-pub(crate) fn described(model: &Model) -> result::StoreModel {
-    result::StoreModel {
+pub(crate) fn described(model: &Model) -> info::StoreModel {
+    info::StoreModel {
         name: model.name().to_owned(),
         seed: model.seed(),
         key_lock_ms: model.key_lock_ms(),

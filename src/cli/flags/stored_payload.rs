@@ -7,12 +7,12 @@ use object_store::path::Path as Key;
 use object_store::{GetOptions, ObjectMeta, ObjectStoreExt};
 use tokio::runtime::Handle;
 
+use crate::base::exit::Failure;
+use crate::base::input::{Rereadable, too_large};
 use crate::cli::given_file::cannot_use;
 use crate::cli::storage::{BackendArg, StorageArgs};
-use crate::exit::Failure;
-use crate::input::{MAX_MESSAGE_BYTES, Rereadable, too_large};
-use crate::model::config::PayloadFileArgs;
-use crate::model::workload::{Records, RowTable};
+use crate::spec::options::PayloadFileArgs;
+use crate::spec::workload::{Records, RowTable};
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Store, one_line};
 
@@ -58,6 +58,7 @@ pub(crate) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rerea
 /// the returned value is dropped.
 pub(crate) fn localize(
     args: &mut PayloadFileArgs,
+    key_field: Option<&str>,
     rows: Option<&RowTable>,
     storage: &StorageArgs,
 ) -> Result<Option<Rereadable>, Failure> {
@@ -68,7 +69,7 @@ pub(crate) fn localize(
         return Ok(None);
     };
     // Validate the records now, since a later error would name the copy instead of the object.
-    let records = Records::read(copy.path(), args.payload_format, MAX_MESSAGE_BYTES)
+    let records = Records::read(copy.path(), args.payload_format, key_field)
         .map_err(|error| cannot_use(FLAG, file, &error))?;
     if let Some(table) = rows {
         table

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
+use crate::base::exit::Failure;
 use crate::cli::parsing::given_options::{GivenOptions, flag};
 use crate::cli::storage::StorageArgs;
-use crate::exit::Failure;
-use crate::launch::fleet;
-use crate::terminal::advice::quoted;
+use crate::console::advice::quoted;
+use crate::run::launch::fleet;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Config, LakePath, Prefix};
 

@@ -2,10 +2,10 @@
 
 use clap::Args;
 
+use crate::base::exit::Failure;
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
-use crate::exit::Failure;
-use crate::model::kafka::{KafkaArgs, Property};
-use crate::model::result::TransportKind::{self, Delta, Kafka};
+use crate::spec::TransportKind::{self, Delta, Kafka};
+use crate::spec::kafka::{KafkaArgs, Property};
 use crate::transport::kafka::Cluster;
 
 #[derive(Clone, Debug, Args)]

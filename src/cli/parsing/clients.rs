@@ -1,7 +1,8 @@
-//! Refuses the options and the commands that the client `deltalake` doesn't work with.
+//! Handles the options and the commands that the client `deltalake` doesn't work with.
 //!
-//! An option is refused wherever it comes from. Skipping it in a file or a variable would measure
-//! another workload than the user has described.
+//! Beside our client, the library runs the nearest workload, and the answer says what it left out.
+//! Alone, it refuses such an option wherever that comes from. Skipping the option would measure
+//! only another workload than the user has described.
 
 use clap::{ArgMatches, ValueEnum};
 
@@ -10,38 +11,58 @@ use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{is_given, option_named};
 use super::transports::TransportChoice;
 use super::vary::{shared_axes, split_axis};
-use crate::cli::declarations::{declaration_of, declared};
-use crate::exit::Failure;
-use crate::model::client::Client;
+use crate::base::amounts::listed;
+use crate::base::exit::Failure;
+use crate::cli::declarations::{BesideOurs, Lack, declaration_of, declared};
+use crate::spec::client::Client;
+use crate::spec::variant::{CLIENT, distinct};
 
-const CLIENT: &str = "client";
+/// A value of an option that the library lacks.
+struct LackedOption {
+    flags: String,
+    /// Where the option is given, unless that is its own flag.
+    source: Option<String>,
+    lack: Lack,
+}
 
-/// Fails if some variant has the client `deltalake`, and its command or one of its options needs
-/// our own client.
-pub(super) fn refuse_unsupported(given: &GivenOptions, file: &FileOptions) -> Result<(), Failure> {
+/// Fails if the command can't run the client `deltalake` with its options. Otherwise returns a
+/// clause on what that client leaves out, if it leaves anything out.
+pub(super) fn fit_deltalake(
+    given: &GivenOptions,
+    file: &FileOptions,
+) -> Result<Option<String>, Failure> {
     let command = given.command.get_name();
     let client = declared(CLIENT);
     if !client.is_taken_by(command) || !TransportChoice::new(given).has_delta {
-        return Ok(());
+        return Ok(None);
     }
 
     let predicts = client.is_hidden_in(command);
     if predicts && let Some(source) = source_of_varied_deltalake(given, file) {
         return Err(cannot_predict(command, Some(source)));
     }
+    let mut has_our_client = false;
+    let mut lacked = Vec::new();
     for combination in &given.combinations {
         let Some((_, matches)) = combination.matches.subcommand() else {
             continue;
         };
         if matches.get_one::<Client>(CLIENT) != Some(&Client::Deltalake) {
-            continue;
-        }
-        if predicts {
+            has_our_client = true;
+        } else if predicts {
             return Err(cannot_predict(command, source_of(CLIENT, given)));
+        } else {
+            lacked.extend(lacked_options(matches, given));
         }
-        refuse_options(matches, given)?;
     }
-    Ok(())
+
+    let is_refused =
+        |option: &LackedOption| !has_our_client || option.lack.beside_ours == BesideOurs::Refused;
+    let refused: Vec<_> = lacked.extract_if(.., |option| is_refused(option)).collect();
+    if !refused.is_empty() {
+        return Err(refusal(&refused, command));
+    }
+    Ok(left_out_clause(&lacked))
 }
 
 /// The file or the variable whose `vary` names the client `deltalake`, unless something that
@@ -72,30 +93,69 @@ fn cannot_predict(command: &str, source: Option<String>) -> Failure {
     ))
 }
 
-/// Refuses the first value in the `matches` of a variant that only our own client takes.
-fn refuse_options(matches: &ArgMatches, given: &GivenOptions) -> Result<(), Failure> {
+/// The values in the `matches` of a variant that only our own client takes.
+fn lacked_options(matches: &ArgMatches, given: &GivenOptions) -> Vec<LackedOption> {
+    let mut lacked = Vec::new();
     for OptionValues { option, values } in option_values(matches, &given.command) {
         if !is_given(matches, option) {
             continue;
         }
         let declaration = declaration_of(option);
         for value in values {
-            let Some(reason) = declaration.why_deltalake_lacks(&value) else {
+            let Some(lack) = declaration.lack_of_deltalake(&value) else {
                 continue;
             };
-            let refused = OptionValues {
-                option,
-                values: vec![value],
-            };
-            return Err(Failure::usage(format!(
-                "{}{} doesn't go with --client deltalake, {reason}; leave it out, or measure only \
-                 --client s3mq",
-                refused.flags().join(" "),
-                from(source_of(declaration.name, given))
-            )));
+            let values = vec![value];
+            lacked.push(LackedOption {
+                flags: OptionValues { option, values }.flags().join(" "),
+                source: source_of(declaration.name, given),
+                lack,
+            });
         }
     }
-    Ok(())
+    lacked
+}
+
+/// One error for all `refused` options, of which there must be at least one.
+fn refusal(refused: &[LackedOption], command: &str) -> Failure {
+    let mut groups = Vec::new();
+    for source in distinct(refused.iter().map(|option| &option.source)) {
+        let of_source = refused.iter().filter(|option| option.source == *source);
+        let flags = distinct(of_source.map(|option| option.flags.as_str()));
+        groups.push(flags.join(" ") + &from(source.clone()));
+    }
+    let reasons = distinct(refused.iter().map(|option| option.lack.reason));
+    let is_single = distinct(refused.iter().map(|option| &option.flags)).len() == 1;
+    let verb = if is_single { "doesn't" } else { "don't" };
+    let pronoun = if is_single { "it" } else { "them" };
+
+    let runs_beside_ours = refused
+        .iter()
+        .all(|option| option.lack.beside_ours != BesideOurs::Refused);
+    let alternative = if runs_beside_ours && declared(CLIENT).can_vary_in(command) {
+        "measure both clients with --vary client=s3mq,deltalake"
+    } else {
+        "measure only --client s3mq"
+    };
+    Failure::usage(format!(
+        "{} {verb} go with --client deltalake, {}; leave {pronoun} out, or {alternative}",
+        listed(&groups),
+        reasons.join(", and ")
+    ))
+}
+
+fn left_out_clause(lacked: &[LackedOption]) -> Option<String> {
+    let mut names = Vec::new();
+    for option in lacked {
+        if let BesideOurs::LeftOut(name) = option.lack.beside_ours {
+            names.push(name.to_owned());
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+    let names = listed(&distinct(names));
+    Some(format!("deltalake runs without {names}"))
 }
 
 /// Where the option called `name` is given, unless that is its own flag.

@@ -17,14 +17,14 @@ use super::options::{
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
 use super::vary::{VARY, split_axis};
 use super::{mistakes, secrets};
+use crate::base::exit::Failure;
+use crate::base::input;
 use crate::cli::commands::bench::CommitIntervals;
 use crate::cli::declarations::commands::TUNE;
 use crate::cli::declarations::{ValueKind, declaration_of, declared};
 use crate::cli::given_file;
-use crate::exit::Failure;
-use crate::input;
-use crate::model::kafka::Property;
-use crate::terminal::console::eprint_warning;
+use crate::console::terminal::eprint_warning;
+use crate::spec::kafka::Property;
 use s3mq_queue::command::user_text::trim_file_marks;
 use s3mq_server::read_toml;
 

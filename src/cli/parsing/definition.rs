@@ -8,10 +8,9 @@ use clap::{Arg, CommandFactory, Id};
 
 use super::options::{command_in, name_in, option_named, override_each_other};
 use super::{config_file, help, secrets, values};
+use crate::base::units;
 use crate::cli::declarations::{declaration_of, declared};
 use crate::cli::{Cli, storage};
-use crate::compat::names::with_earlier_options;
-use crate::model::units;
 
 impl Cli {
     /// The definition of all commands and their arguments.
@@ -20,7 +19,6 @@ impl Cli {
             help::with_grouped_commands(Cli::command())
                 .mut_subcommands(with_config_file)
                 .mut_subcommands(|command| command.mut_args(with_common_settings))
-                .mut_subcommands(with_earlier_options)
                 .mut_subcommands(without_variables_of_benches)
                 .mut_subcommands(|command| command.mut_args(secrets::hidden_in_help))
                 .mut_subcommands(help::arranged)
@@ -55,8 +53,8 @@ pub(crate) const RENAMED_OPTIONS: [RenamedOption; 2] = [
     },
 ];
 
-/// The name that an option was first released with.
-fn released_name(option: &Arg) -> Option<&str> {
+/// The name that an option has in Pathway's benchmark, or else its only name.
+fn pathway_name(option: &Arg) -> Option<&str> {
     let aliases = option.get_visible_aliases().unwrap_or_default();
     for renamed in RENAMED_OPTIONS {
         if aliases.contains(&renamed.pathway_name) {
@@ -117,13 +115,12 @@ fn with_variable(option: Arg) -> Arg {
     option.env(&*name.leak())
 }
 
-/// The environment variable that an option reads. A renamed option prefers the variable of its old
-/// name if that is set, so that an environment with both variables behaves as it did before the
-/// renaming.
+/// The environment variable that an option reads. If the option has two names, the variable of
+/// Pathway's name wins.
 fn variable_for(option: &Arg) -> Option<String> {
-    let released = variable_of(released_name(option)?);
-    if storage::variable(&released).is_some() {
-        return Some(released);
+    let of_pathway = variable_of(pathway_name(option)?);
+    if storage::variable(&of_pathway).is_some() {
+        return Some(of_pathway);
     }
     option.get_long().map(variable_of)
 }

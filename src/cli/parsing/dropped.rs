@@ -12,7 +12,7 @@ use super::vary::{shared_axes, split_axis, varied_list};
 use crate::cli::declarations::commands::RUNS;
 use crate::cli::declarations::{self, IfUnused, declaration_of};
 use crate::cli::storage::variable;
-use crate::model::variant::{COMMIT_INTERVAL, VariedOption};
+use crate::spec::variant::{COMMIT_INTERVAL, VariedOption};
 
 /// A clause for each dropped setting.
 pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<String> {

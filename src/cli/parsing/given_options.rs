@@ -9,8 +9,8 @@ use super::config_file::{CONFIG, PRINT_CONFIG};
 use super::options::{has_properties, is_given, is_on_command_line, is_switch, option_named};
 use super::secrets::redact_value;
 use super::vary::Combination;
-use crate::model::kafka::Property;
-use crate::terminal::advice::quoted;
+use crate::console::advice::quoted;
+use crate::spec::kafka::Property;
 
 /// What messages call the file of `--config`.
 pub(super) const FILE_SOURCE: &str = "the --config file";
@@ -35,7 +35,7 @@ pub(crate) struct GivenOptions {
     pub(crate) varied: Vec<String>,
     /// The options for each combination of the varied values. Without `--vary`, there is one.
     pub(crate) combinations: Vec<Combination>,
-    /// A clause for each setting of the file or of a variable that the command doesn't use.
+    /// A clause for each setting that the command, or one of its clients, doesn't use.
     pub(crate) dropped: Vec<String>,
 }
 

@@ -4,22 +4,22 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Command};
 
 use super::definition::{RENAMED_OPTIONS, variable_of};
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
 use super::options::{command_in, name_in, option_named};
 use super::values::is_destination;
+use crate::base::units::{parse_count, parse_number};
 use crate::cli::declarations::{ValueKind, declared};
 use crate::cli::storage;
-use crate::model::assertion::Assertion;
-use crate::model::units::{parse_count, parse_number};
-use crate::terminal::console::eprint_warning;
+use crate::console::terminal::eprint_warning;
+use crate::spec::assertion::Assertion;
 use s3mq_queue::command::user_text::path_warning;
 
-/// Finds the name among `names` that `typed` probably misspells. clap's own suggestions are too
-/// loose: for `--commit-period`, it suggests `--checkpoint-interval`.
+/// Finds the name among `names` that `typed` probably misspells. This is for the names that clap
+/// doesn't see: keys of a file, variables and the options of `--vary`.
 pub(crate) fn intended_name<'a>(
     typed: &str,
     names: impl IntoIterator<Item = &'a str>,
@@ -49,45 +49,24 @@ pub(crate) fn option_names(command: &Command) -> impl Iterator<Item = &str> {
     shown.flat_map(|option| option.get_long_and_visible_aliases().unwrap_or_default())
 }
 
-/// Adds a spelling suggestion to an error about an unknown command, option or value.
-pub(crate) fn with_suggestion(
+/// Adds a tip to an error that no misspelling explains.
+pub(crate) fn with_tip(
     mut error: clap::Error,
     line: &[OsString],
     definition: &Command,
 ) -> clap::Error {
     let command = command_in(line, definition).unwrap_or(definition);
-    if error.kind() == ErrorKind::UnknownArgument {
-        let names = option_names(command).chain(["help"]);
-        if let Some(name) = correction(error.get(ContextKind::InvalidArg), names) {
-            let flag = format!("--{name}");
-            error.insert(ContextKind::SuggestedArg, ContextValue::String(flag));
-        }
-    } else if let Some(flag) = option_for_list(&error, command) {
-        let tip = format!("for several values, use '{flag}'");
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(vec![tip.into()]),
-        );
-    } else if let Some(ContextValue::Strings(values)) = error.get(ContextKind::ValidValue) {
-        let names = values.iter().map(String::as_str);
-        if let Some(name) = correction(error.get(ContextKind::InvalidValue), names) {
-            error.insert(ContextKind::SuggestedValue, ContextValue::String(name));
-        }
+    let tip = if let Some(flag) = option_for_list(&error, command) {
+        format!("for several values, use '{flag}'")
     } else if asks_for_orchestrator(&error) {
-        let tip = "'s3mq bench' starts the producer and the consumer for each rate".to_owned();
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(vec![tip.into()]),
-        );
+        "'s3mq bench' starts the producer and the consumer for each rate".to_owned()
     } else {
-        let names = command
-            .get_subcommands()
-            .filter(|command| !command.is_hide_set())
-            .map(Command::get_name);
-        if let Some(name) = correction(error.get(ContextKind::InvalidSubcommand), names) {
-            error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(name));
-        }
-    }
+        return error;
+    };
+    error.insert(
+        ContextKind::Suggested,
+        ContextValue::StyledStrs(vec![tip.into()]),
+    );
     error
 }
 
@@ -111,15 +90,6 @@ fn option_for_list(error: &clap::Error, command: &Command) -> Option<String> {
     let option = declared(name);
     let needs_vary = option.can_vary_in(command.get_name()) && option.value != ValueKind::Variants;
     needs_vary.then(|| format!("--vary {name}={value}"))
-}
-
-/// The name that the user probably meant by the word that clap has `rejected`.
-fn correction<'a>(
-    rejected: Option<&ContextValue>,
-    names: impl Iterator<Item = &'a str>,
-) -> Option<String> {
-    let typed = rejected?.to_string();
-    intended_name(typed.trim_start_matches('-'), names).map(str::to_owned)
 }
 
 /// Warns about flags and variables that are accepted or ignored, but probably don't do what was

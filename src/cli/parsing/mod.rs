@@ -21,8 +21,8 @@ use clap::FromArgMatches;
 use self::given_options::GivenOptions;
 use self::vary::{Combination, Variation};
 use super::{Cli, Job};
-use crate::exit::{Exit, Failure};
-use crate::terminal::{advice, console};
+use crate::base::exit::{Exit, Failure};
+use crate::console::{advice, terminal};
 
 /// Parses a command from the words that were `typed`, the environment and the `--config` file.
 pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
@@ -53,12 +53,13 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     };
     given.varied = variation.names();
     given.combinations = combinations;
-    clients::refuse_unsupported(&given, &file)?;
+    let left_out = clients::fit_deltalake(&given, &file)?;
     given.dropped = dropped::dropped_settings(&given, &file);
     given.dropped.extend_from_slice(&variation.dropped);
+    given.dropped.extend(left_out);
 
     for clause in given.dropped.iter().chain(&variation.replaced) {
-        console::eprint_warning(clause);
+        terminal::eprint_warning(clause);
     }
     mistakes::warn_of_misreadings(typed, &definition);
     mistakes::warn_of_odd_paths(&given);
@@ -67,7 +68,7 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     advice::remember_options(given.flags_by_option());
     transports::refuse_unused(&given)?;
     if let Some(file) = config_file::printed(&given) {
-        console::print_verbatim(file.trim_end());
+        terminal::print_verbatim(file.trim_end());
         return Ok(Job::Done(Exit::Ok));
     }
 
@@ -89,11 +90,11 @@ fn with_flags(typed: &[OsString], flags: &[String]) -> Vec<OsString> {
 /// Prints the help, the version or a usage error. clap returns all three as errors.
 fn print_usage(error: clap::Error, typed: &[OsString], definition: &clap::Command) -> Exit {
     if let Some(message) = secrets::rewritten_error(&error) {
-        console::eprint_error(&message);
+        terminal::eprint_error(&message);
         return Exit::Usage;
     }
-    let error = mistakes::with_suggestion(error, typed, definition);
-    console::print_clap_message(&error);
+    let error = mistakes::with_tip(error, typed, definition);
+    terminal::print_clap_message(&error);
     if error.use_stderr() {
         Exit::Usage
     } else {

@@ -4,11 +4,11 @@ use clap::ValueEnum;
 
 use super::given_options::{GivenOptions, OptionOrigin};
 use super::options::is_on_command_line;
+use crate::base::exit::Failure;
 use crate::cli::declarations::commands::{ROLES, RUNS};
 use crate::cli::declarations::{Declaration, IfUnused, Transports, declared};
-use crate::exit::Failure;
-use crate::model::result::TransportKind::{self, Delta, Kafka};
-use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT};
+use crate::spec::TransportKind::{self, Delta, Kafka};
+use crate::spec::variant::{COMMIT_INTERVAL, TRANSPORT};
 
 /// The option that gives a command a fleet.
 const FLEET_RUN: &str = "run";

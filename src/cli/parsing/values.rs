@@ -1,5 +1,5 @@
 //! How the options of all commands read switches, choices and paths. Numbers are read by
-//! [`crate::model::units`].
+//! [`crate::base::units`].
 
 use std::any::TypeId;
 use std::ffi::OsStr;
@@ -10,10 +10,10 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::definition::variable_of;
 use super::options::is_switch;
+use crate::base::units::parse_count;
 use crate::cli::Cli;
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::cli::storage::variable;
-use crate::model::units::parse_count;
 use s3mq_queue::StartAt;
 use s3mq_queue::command::user_text;
 use s3mq_queue::storage::{LakePath, Prefix};

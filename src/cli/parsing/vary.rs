@@ -16,11 +16,11 @@ use super::given_options::{FILE_SOURCE, GivenOptions, OptionOrigin, OptionValues
 use super::options::{clash, command_in, has_properties, option_named};
 use super::transports::TransportChoice;
 use super::{dropped, mistakes, with_flags};
+use crate::base::exit::Failure;
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::cli::storage::variable;
-use crate::exit::Failure;
-use crate::model::kafka::Property;
-use crate::model::variant::{TRANSPORT, Variant, VariedOption};
+use crate::spec::kafka::Property;
+use crate::spec::variant::{TRANSPORT, Variant, VariedOption};
 
 pub(super) const VARY: &str = "vary";
 /// More combinations are probably a mistake, and would fit no table or chart.

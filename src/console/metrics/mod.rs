@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 
 pub(crate) use self::role::{observe, set_backlog, watch_transport};
-use crate::model::units::parse_address;
+use crate::base::units::parse_address;
 use s3mq_queue::{Queue, prometheus_text};
 
 /// The pause after a failure to accept a connection. The usual cause is a lack of file descriptors,

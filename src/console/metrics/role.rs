@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use crate::measure::LatencySummary;
-use crate::model::events::{Event, SubscriptionSummary};
+use crate::base::measure::LatencySummary;
+use crate::results::events::{Event, SubscriptionSummary};
 use s3mq_queue::command::prometheus::{Kind, Metric, Page, catalog, with_label};
 
 const NO_LABELS: &str = "";

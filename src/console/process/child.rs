@@ -19,10 +19,10 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader
 use tokio::process::Command;
 use tokio::sync::mpsc;
 
-use crate::model::events::Event;
-use crate::terminal::console::eprint_wrapped;
+use crate::console::terminal::eprint_wrapped;
+use crate::results::events::Event;
 
-/// How long a child may take to end after SIGTERM before it is killed.
+/// How long a child may take to end, once it was asked to, before it is killed.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// An event of a child, or its end.
@@ -88,14 +88,13 @@ impl Child {
         }
     }
 
-    /// Asks the child to end (SIGTERM). Its remaining events can still be read.
-    pub(crate) fn ask_to_end(&self) {
-        self.process.terminate();
+    /// Continues the child, in case SIGSTOP has suspended it.
+    pub(crate) fn resume(&self) {
+        self.process.resume();
     }
 
-    /// Ends the child with SIGTERM, or with SIGKILL if it takes longer than [`GRACE`].
-    pub(crate) async fn end(mut self) {
-        self.ask_to_end();
+    /// Waits for a child that was asked to end, and kills it if it takes longer than [`GRACE`].
+    pub(crate) async fn wait_or_kill(mut self) {
         let exited = tokio::time::timeout(GRACE, self.process.wait()).await;
         if exited.is_err() {
             self.process.kill();
@@ -136,16 +135,22 @@ impl Process {
             child: Box::new(Self(process)),
         })
     }
+
+    fn signal(&self, signal: Signal) {
+        if let Some(pid) = self.0.id().and_then(|id| Pid::from_raw(id as i32)) {
+            // Ignore the error if the child has just ended.
+            let _ = kill_process(pid, signal);
+        }
+    }
 }
 
 impl s3mq_seam::Child for Process {
     fn terminate(&self) {
-        if let Some(pid) = self.0.id().and_then(|id| Pid::from_raw(id as i32)) {
-            // Ignore the error if the child has just ended.
-            let _ = kill_process(pid, Signal::TERM);
-            // A stopped process handles SIGTERM only once it is continued.
-            let _ = kill_process(pid, Signal::CONT);
-        }
+        self.signal(Signal::TERM);
+    }
+
+    fn resume(&self) {
+        self.signal(Signal::CONT);
     }
 
     fn kill(&mut self) {

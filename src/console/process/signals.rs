@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::stop_signals::StopSignals;
-use crate::exit::{Exit, Failure};
-use crate::terminal::console::eprint_error;
+use crate::base::exit::{Exit, Failure};
+use crate::console::terminal::eprint_error;
 
 /// How long a role may take to shut down cleanly after its parent process has ended.
 const ORPHAN_GRACE: Duration = Duration::from_secs(3);

@@ -20,10 +20,10 @@ use self::escape::escaped;
 pub(crate) use self::progress::{Progress, can_redraw_stderr};
 use self::progress::{clear_bar, with_bar_hidden};
 pub(crate) use self::styled::{Styled, has_colours};
-use crate::model::events::Event;
-use crate::model::result::FaultCount;
-use crate::model::units::grouped;
-use crate::terminal::wrap::{terminal_width, wrapped};
+use crate::base::units::grouped;
+use crate::console::wrap::{terminal_width, wrapped};
+use crate::results::events::Event;
+use crate::results::result::FaultCount;
 
 /// The first failure to write standard output.
 static STDOUT_FAILURE: OnceLock<ErrorKind> = OnceLock::new();

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use super::escape::escaped;
 use super::{Styled, eprint_wrapped, is_terminal, print_event, wrap_if_terminal};
-use crate::metrics;
-use crate::model::events::Event;
-use crate::model::units::grouped;
+use crate::base::units::grouped;
+use crate::console::metrics;
+use crate::results::events::Event;
 
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 

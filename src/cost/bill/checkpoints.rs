@@ -4,9 +4,10 @@ use std::fmt;
 
 use super::monthly::PricedTraffic;
 use super::{Deployment, Traffic};
-use crate::model::amounts::dollars;
-use crate::model::cost::{GIGABYTE, Load};
-use crate::model::units::Seconds;
+use crate::base::amounts::dollars;
+use crate::base::units::Seconds;
+use crate::results::cost::Load;
+use crate::spec::prices::GIGABYTE;
 
 /// Checkpoints are named if they are more than this fraction of the bill.
 const MIN_SHARE: f64 = 0.25;
@@ -140,8 +141,8 @@ impl fmt::Display for CostlyCheckpoints {
 mod tests {
     use super::*;
     use crate::fixtures::plan_of;
-    use crate::model::info::RunInfo;
-    use crate::model::tests::info_of;
+    use crate::spec::info::RunInfo;
+    use crate::spec::tests::info_of;
 
     fn priced(info: &RunInfo) -> PricedTraffic {
         plan_of(info, None, "100".parse().unwrap()).costs.store

@@ -1,11 +1,11 @@
 //! Holds the commits of a run against those that the priced store would take.
 
 use super::monthly::counted_usd;
+use crate::base::units::Rate;
 use crate::cost::workload::writes::Writes;
 use crate::cost::{Deployment, Stored, Traffic};
-use crate::model::result::{FewerCommits, Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::workload::Arrival;
+use crate::results::result::{FewerCommits, Outcome, StepReport};
+use crate::spec::workload::Arrival;
 
 /// A run may lack this share of its commits. Producers extend an interval by up to a tenth to
 /// avoid conflicts.

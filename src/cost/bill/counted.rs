@@ -4,16 +4,16 @@
 
 use std::time::Duration;
 
+use crate::base::units::Seconds;
 use crate::cost::time::{HOURS_A_MONTH, MONTH_SECONDS};
-use crate::cost::{Deployment, Stored, Traffic};
-use crate::model::config::DELETED_FILE_RETENTION;
-use crate::model::cost::bill::Loads;
-use crate::model::cost::{Cost, GIGABYTE, Load, Prices, Usage};
-use crate::model::events::MaintenanceRound;
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
-use crate::model::units::Seconds;
-use s3mq_queue::IDLE_LIST_INTERVAL;
+use crate::cost::{Deployment, Traffic};
+use crate::results::cost::{Cost, Load};
+use crate::results::events::MaintenanceRound;
+use crate::results::result::StepReport;
+use crate::spec::info::RunInfo;
+use crate::spec::options::DELETED_FILE_RETENTION;
+use crate::spec::prices::{GIGABYTE, Prices};
+use s3mq_queue::command::IDLE_LIST_INTERVAL;
 
 impl Traffic {
     /// The cost of this traffic, and of an idle consumer that polls once every `idle_pause`.
@@ -71,15 +71,19 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
 
     let prices = &info.pricing.prices;
     let traffic = Traffic::billed(step, &Deployment::new(info));
-    let mut cost = traffic.cost(prices, info.price_basis.kms_per_million, info.idle_pause());
+    let mut cost = traffic.cost(
+        prices,
+        info.price_basis.kms_per_million,
+        info.spec.idle_pause(),
+    );
 
-    let consumers = info.settings.consumers;
-    let load = info.settings.subscription.requests_per_second(consumers);
-    let requests_per_consumer =
-        [load.puts, load.gets, load.lists].map(|count| count / f64::from(consumers));
-    cost = cost.with_subscription(prices, requests_per_consumer);
+    let consumers = info.spec.workload.consumers;
+    if let Some(subscription) = info.spec.subscribed().first() {
+        let requests = subscription.options.requests_a_second(consumers);
+        cost = cost.with_subscription(prices, requests.map(|count| count / f64::from(consumers)));
+    }
 
-    if let Some(retention) = info.settings.retention {
+    if let Some(retention) = info.spec.retention() {
         let seconds = step.producer.sending_seconds;
         cost = cost.with_retention(prices, retention, &step.retention, seconds);
     }
@@ -87,19 +91,29 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
 }
 
 impl Cost {
-    /// The cost of `usage`, and of an idle consumer that polls once every `idle_pause`.
-    pub fn of(prices: &Prices, usage: &Usage<'_>, idle_pause: Duration) -> Self {
-        let seconds = usage.seconds.max(1e-9);
+    /// The cost of a producer and of a `consumer`'s requests, and of an idle consumer that polls
+    /// once every `idle_pause`.
+    #[cfg(test)]
+    pub(crate) fn of(
+        prices: &Prices,
+        producer: &crate::results::events::ProducerSummary,
+        consumer: &crate::results::events::Requests,
+        idle_pause: Duration,
+    ) -> Self {
+        use crate::cost::Stored;
+        use crate::results::cost::bill::Loads;
+
+        let seconds = producer.sending_seconds.max(1e-9);
         let traffic = Traffic {
             loads: Loads {
-                commits: Load::per_second(usage.producer, seconds)
-                    + Load::per_second(usage.checkpoints, seconds),
-                finding_commits: Load::per_second(usage.consumer, seconds),
+                commits: Load::per_second(&producer.running_requests, seconds)
+                    + Load::per_second(&producer.checkpoint_requests, seconds),
+                finding_commits: Load::per_second(consumer, seconds),
                 ..Loads::default()
             },
-            messages: usage.messages as f64 / seconds,
+            messages: producer.committed as f64 / seconds,
             files: Stored {
-                bytes: usage.file_bytes as f64 / seconds,
+                bytes: producer.file_bytes as f64 / seconds,
                 objects: 0.0,
             },
             ..Traffic::default()
@@ -109,7 +123,7 @@ impl Cost {
 
     /// Adds the requests of a consumer's subscription to the cost of an idle consumer. The array
     /// gives the PUTs, GETs and LISTs a second that the consumer sends even if no messages arrive.
-    pub fn with_subscription(self, prices: &Prices, [puts, gets, lists]: [f64; 3]) -> Self {
+    pub(crate) fn with_subscription(self, prices: &Prices, [puts, gets, lists]: [f64; 3]) -> Self {
         let usd =
             ((puts + lists) * prices.put_list_per_million + gets * prices.get_per_million) / 1e6;
         Self {
@@ -120,7 +134,7 @@ impl Cost {
 
     /// Adjusts the cost for a table that removes messages after `retention`. This lowers the cost
     /// of storage, and adds the requests of the maintenance `rounds`, which ran within `seconds`.
-    pub fn with_retention(
+    pub(crate) fn with_retention(
         self,
         prices: &Prices,
         retention: Seconds,
@@ -151,9 +165,11 @@ mod tests {
     use super::*;
     use crate::cost::traffic::EntryReads;
     use crate::fixtures::nothing_measured;
-    use crate::model::cost::PriceFile;
-    use crate::model::events::{ProducerSummary, Purpose, RequestRow, Requests};
-    use crate::model::store::StoreKind;
+    use crate::results::cost::bill::Loads;
+    use crate::results::events::{ProducerSummary, Purpose, Requests};
+    use crate::spec::prices::PriceFile;
+    use crate::spec::store::StoreKind;
+    use s3mq_queue::storage::RequestRow;
 
     fn standard() -> Prices {
         Prices::named("s3-standard").unwrap().unwrap()
@@ -190,13 +206,8 @@ mod tests {
             (Purpose::CommitGetMiss, 5),
             (Purpose::DataGet, 10),
         ]);
-        let cost_of = |producer| {
-            Cost::of(
-                &standard(),
-                &Usage::of(producer, &consumer),
-                Duration::from_millis(10),
-            )
-        };
+        let cost_of =
+            |producer| Cost::of(&standard(), producer, &consumer, Duration::from_millis(10));
 
         let cost = cost_of(&producer);
 
@@ -258,7 +269,8 @@ mod tests {
 
         let cost = Cost::of(
             &prices,
-            &Usage::of(&nothing_measured().producer, &sent),
+            &nothing_measured().producer,
+            &sent,
             Duration::from_secs(1),
         );
 

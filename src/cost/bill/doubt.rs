@@ -1,7 +1,7 @@
 //! How far the bill of a run can be trusted.
 
 use super::monthly::counted_usd;
-use crate::model::result::{FewerCommits, Outcome, StepReport};
+use crate::results::result::{FewerCommits, Outcome, StepReport};
 
 /// The number of data files that each producer must write for a reliable bill. A bill leaves out
 /// the run's first third, and a consumer begins to prefetch files only after five commits.

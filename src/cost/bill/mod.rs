@@ -9,15 +9,15 @@ pub(super) mod doubt;
 pub(super) mod monthly;
 pub(super) mod saving;
 
-use super::time::{HOURS_A_MONTH, MONTH_SECONDS};
+use super::time::MONTH_SECONDS;
 use super::{Deployment, Stored, Traffic};
-use crate::model::client::Client;
-use crate::model::config::DELETED_FILE_RETENTION;
-use crate::model::cost::bill::{Bill, Charges};
-use crate::model::cost::{GIGABYTE, Load};
-use crate::model::units::{Rate, Seconds};
-use s3mq_queue::command::CheckpointCost;
-use s3mq_queue::{IDLE_LIST_INTERVAL, RetentionOptions};
+use crate::base::units::{Rate, Seconds};
+use crate::results::cost::Load;
+use crate::results::cost::bill::{Bill, Charges};
+use crate::spec::client::Client;
+use crate::spec::options::DELETED_FILE_RETENTION;
+use crate::spec::prices::GIGABYTE;
+use s3mq_queue::command::{CheckpointCost, IDLE_LIST_INTERVAL, RetentionOptions};
 
 /// The approximate bytes that one data file takes in a checkpoint.
 struct FileBytes {
@@ -161,7 +161,7 @@ impl Deployment {
             subscriptions: self.usd_per_month(loads.subscriptions, kms_calls.subscriptions),
             retention: 0.0,
             storage: stored.bytes / GIGABYTE * self.prices.storage_gb_month,
-            machines: self.prices.machines_hour * HOURS_A_MONTH,
+            machines: self.machines_usd(),
         }
     }
 
@@ -382,11 +382,12 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::model::tests::{info_of, rows_of};
-    use crate::model::workload::KeyColumn;
+    use crate::spec::tests::{info_of, rows_of};
+    use crate::spec::workload::KeyColumn;
     use s3mq_clock::Anchor;
+    use s3mq_queue::command::{PreloadOptions, Writers};
     use s3mq_queue::storage::Config;
-    use s3mq_queue::{PreloadOptions, Queue, Writers, command};
+    use s3mq_queue::{Queue, command};
     use s3mq_server::{Faults, Server};
 
     /// The bill of 1,500 messages a second, of 400 bytes each.

@@ -3,10 +3,10 @@
 use std::fmt;
 
 use super::doubt::{BillRange, CostDoubt, cost_doubts, dearest_third_usd};
+use crate::base::amounts::dollars_between;
+use crate::base::units::{Rate, Seconds};
 use crate::cost::{Deployment, Traffic};
-use crate::model::amounts::dollars_between;
-use crate::model::result::StepReport;
-use crate::model::units::{Rate, Seconds};
+use crate::results::result::StepReport;
 
 /// A bill of a short or uneven run may be off by this factor, because of the requests at the run's
 /// start and end.
@@ -169,7 +169,7 @@ impl PricedTraffic {
     pub(crate) fn of_run(deployment: &Deployment, step: &StepReport) -> Self {
         let mut paced = deployment.paced_like(step);
         let traffic = Traffic::billed(step, deployment);
-        if let Some(topic) = deployment.topic.as_sent_in(step) {
+        if let Some(topic) = deployment.topic.counted_in(step) {
             paced.topic = topic.in_files_of(&traffic);
         }
         Self {

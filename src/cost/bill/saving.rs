@@ -5,12 +5,12 @@ use std::fmt;
 use serde::Serialize;
 
 use super::doubt::BillRange;
+use crate::base::amounts::dollars;
+use crate::base::units::Rate;
 use crate::cost::{Deployment, PricedTraffic, Traffic};
-use crate::model::amounts::dollars;
-use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
-use crate::model::cost::Prices;
-use crate::model::store::StoreKind;
-use crate::model::units::Rate;
+use crate::spec::options::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
+use crate::spec::prices::Prices;
+use crate::spec::store::StoreKind;
 
 /// A change is suggested only if it saves at least this fraction of the bill.
 const MIN_SHARE: f64 = 0.1;
@@ -305,9 +305,9 @@ impl fmt::Display for Saving {
 mod tests {
     use super::*;
     use crate::fixtures::plan_of;
-    use crate::model::info::RunInfo;
-    use crate::model::store::StoreTraits;
-    use crate::model::tests::info_of;
+    use crate::spec::info::RunInfo;
+    use crate::spec::store::StoreTraits;
+    use crate::spec::tests::info_of;
 
     fn planned(info: &RunInfo, rate: &str) -> Option<Saving> {
         plan_of(info, None, rate.parse().unwrap()).saving

@@ -8,12 +8,11 @@ use std::path::Path;
 
 use s3mq_queue::DataCompression;
 
-use crate::input::MAX_MESSAGE_BYTES;
-use crate::model::config::CommitInterval;
-use crate::model::info::RunInfo;
-use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo, LIBRDKAFKA_BATCH_SIZE};
-use crate::model::workload::compression::SAMPLE_START_US;
-use crate::model::workload::{Keys, Payload, Records, Sampling};
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::{BatchSample, KafkaBatches, KafkaInfo, LIBRDKAFKA_BATCH_SIZE};
+use crate::spec::options::CommitInterval;
+use crate::spec::workload::compression::SAMPLE_START_US;
+use crate::spec::workload::{MessageKeys, Payload, Records, Sampling};
 
 /// The lengths of the sampled batches, besides that of a full batch.
 const LENGTHS: [u64; 7] = [1, 2, 4, 10, 30, 120, 600];
@@ -22,9 +21,9 @@ const MAX_BATCH_MESSAGES: f64 = 10_000.0;
 /// The most batches that are encoded for each length.
 const MAX_SAMPLED_BATCHES: u32 = 499;
 /// The header of a record batch, which isn't compressed.
-const BATCH_HEADER_BYTES: u64 = 61;
+pub(super) const BATCH_HEADER_BYTES: u64 = 61;
 /// About the size of a produce request without its batch. librdkafka sends one for each batch.
-const REQUEST_BYTES: u64 = 60;
+pub(super) const REQUEST_BYTES: u64 = 60;
 /// The level of zstd that Kafka's clients use by default.
 const ZSTD_LEVEL: i32 = 3;
 
@@ -38,7 +37,7 @@ pub(crate) fn add_sampled_compression(
     let Some(samples) = sample(
         info,
         records,
-        info.content.message.data_compression,
+        info.spec.producer_args().data_compression,
         Headers::None,
     ) else {
         return;
@@ -81,26 +80,19 @@ pub(crate) fn batches_of_client(
     })
 }
 
-/// The batches of the first `sent` records of the payload file at `path`. Returns `None` unless the
-/// run has sampled the whole file's batches, and has sent only a part of that file.
+/// The batches of a run on Kafka that has sent only the first `sent` records of the payload file at
+/// `path`. Returns `None` for any other run, and if its client's batches weren't sampled.
 pub(crate) fn batches_of_sent_part(info: &RunInfo, path: &Path, sent: u64) -> Option<KafkaBatches> {
+    let kafka = info.spec.kafka()?;
     let whole = info.compression.kafka_batches.as_ref()?;
-    let file = info.content.payload_file.as_ref()?;
+    let file = info.spec.workload.payload_file.as_ref()?;
     if sent == 0 || sent >= file.records as u64 {
         return None;
     }
     // The producers have just read this file, so it fails only if the file has changed since.
-    let mut records = Records::read(path, file.format, MAX_MESSAGE_BYTES).ok()?;
+    let mut records = info.spec.reread_records(path)?;
     records.truncate(sent as usize);
-
-    if let Some(kafka) = &info.environment.kafka {
-        return batches_of_client(info, kafka, Some(&records), whole.store_interval?);
-    }
-    let codec = info.content.message.data_compression;
-    Some(KafkaBatches {
-        samples: sample(info, Some(&records), codec, Headers::None)?,
-        ..whole.clone()
-    })
+    batches_of_client(info, kafka, Some(&records), whole.store_interval?)
 }
 
 /// Samples batches of each length. Returns `None` without a codec, or if the ratio is given.
@@ -110,28 +102,28 @@ fn sample(
     codec: DataCompression,
     headers: Headers,
 ) -> Option<Vec<BatchSample>> {
-    if codec == DataCompression::None || info.content.compression_ratio.is_some() {
+    if codec == DataCompression::None || info.spec.workload.message.compression_ratio.is_some() {
         return None;
     }
     let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
-    let fitting = f64::from(LIBRDKAFKA_BATCH_SIZE) / raw_bytes;
-    let full_length = fitting.clamp(1.0, MAX_BATCH_MESSAGES) as u64;
+    let full_length = full_batch_messages(raw_bytes);
     let records = match records {
         Some(records) => records,
         None => &generated(info, full_length),
     };
 
-    let mut encoder = BatchEncoder::new(codec, info.settings.keys(), headers).ok()?;
+    let mut encoder = BatchEncoder::new(codec, info.spec.keys(Some(records)), headers).ok()?;
     let shorter = LENGTHS.into_iter().filter(|length| *length < full_length);
     let mut samples = Vec::new();
     for messages in shorter.chain([full_length]) {
         let sampling = Sampling {
             messages,
-            producers: info.settings.producers,
+            producers: info.spec.workload.producers,
             overhead_bytes: BATCH_HEADER_BYTES + REQUEST_BYTES,
             max_batches: MAX_SAMPLED_BATCHES,
         };
-        let bytes = sampling.mean_batch_bytes(records, |batch| encoder.sent_bytes(batch));
+        let bytes =
+            sampling.mean_batch_bytes(records, |numbers| encoder.sent_bytes(records, numbers));
         samples.push(BatchSample {
             messages,
             bytes: bytes.ok()?.round() as u64,
@@ -140,10 +132,20 @@ fn sample(
     Some(samples)
 }
 
+/// How many messages of `raw_bytes` fill a batch.
+pub(super) fn full_batch_messages(raw_bytes: f64) -> u64 {
+    let fitting = f64::from(LIBRDKAFKA_BATCH_SIZE) / raw_bytes;
+    fitting.clamp(1.0, MAX_BATCH_MESSAGES) as u64
+}
+
 /// Generates this many messages, as a producer without a payload file would.
 fn generated(info: &RunInfo, count: u64) -> Records {
-    let message = &info.content.message;
-    let mut payload = Payload::new(message.message_size, message.payload, info.settings.seed);
+    let message = &info.spec.workload.message;
+    let mut payload = Payload::new(
+        message.message_size,
+        message.payload,
+        info.spec.workload.seed,
+    );
     let mut messages = Vec::new();
     for number in 0..count as i64 {
         let mut bytes = Vec::new();
@@ -173,12 +175,16 @@ fn bench_header(number: u64) -> Vec<u8> {
 struct BatchEncoder {
     codec: DataCompression,
     zstd: zstd::bulk::Compressor<'static>,
-    keys: Option<Keys>,
+    keys: Option<MessageKeys>,
     headers: Headers,
 }
 
 impl BatchEncoder {
-    fn new(codec: DataCompression, keys: Option<Keys>, headers: Headers) -> io::Result<Self> {
+    fn new(
+        codec: DataCompression,
+        keys: Option<MessageKeys>,
+        headers: Headers,
+    ) -> io::Result<Self> {
         let zstd = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
         Ok(Self {
             codec,
@@ -188,11 +194,12 @@ impl BatchEncoder {
         })
     }
 
-    /// The bytes that the client sends for a batch of these messages.
-    fn sent_bytes(&mut self, messages: &[&[u8]]) -> io::Result<u64> {
+    /// The bytes that the client sends for a batch of the `messages` with these `numbers`.
+    fn sent_bytes(&mut self, messages: &Records, numbers: &[u64]) -> io::Result<u64> {
         let mut records = Vec::new();
-        for (offset, message) in (0..).zip(messages) {
-            let record = self.record(offset, message);
+        for (offset, &number) in (0..).zip(numbers) {
+            let key = self.keys.as_ref().map(|keys| keys.text_at(number));
+            let record = self.record(offset, key.as_deref(), messages.message_at(number));
             push_bytes(&mut records, &record);
         }
         // The client sends a batch uncompressed if the codec doesn't shrink it.
@@ -201,7 +208,7 @@ impl BatchEncoder {
     }
 
     /// The record at this `offset` of its batch, without the length that precedes it.
-    fn record(&self, offset: u64, message: &[u8]) -> Vec<u8> {
+    fn record(&self, offset: u64, key: Option<&str>, message: &[u8]) -> Vec<u8> {
         const NO_KEY: i64 = -1;
         let attributes = 0;
         let timestamp_delta = 0;
@@ -210,8 +217,8 @@ impl BatchEncoder {
         record.push(attributes);
         push_varint(&mut record, timestamp_delta);
         push_varint(&mut record, offset as i64);
-        match self.keys {
-            Some(keys) => push_bytes(&mut record, keys.key_at(offset).to_string().as_bytes()),
+        match key {
+            Some(key) => push_bytes(&mut record, key.as_bytes()),
             None => push_varint(&mut record, NO_KEY),
         }
         push_bytes(&mut record, message);

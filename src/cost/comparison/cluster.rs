@@ -7,7 +7,7 @@ use std::num::NonZeroU16;
 use serde::Serialize;
 
 use crate::cost::time::{DAY_SECONDS, HOURS_A_MONTH, MONTH_SECONDS};
-use crate::model::cost::{GIGABYTE, KafkaPrices, KafkaRules};
+use crate::spec::prices::{GIGABYTE, KafkaPrices, KafkaRules};
 
 /// The monthly price of a small production cluster: three brokers of MSK's `kafka.m7g.large`.
 pub(crate) const SMALL_CLUSTER_USD: f64 = 3.0 * 0.204 * HOURS_A_MONTH;
@@ -64,7 +64,7 @@ pub(crate) struct ClusterSetup {
 /// What a topic asks of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Demand {
-    /// The bytes that producers send, after compression.
+    /// The bytes that a broker appends to its log, after compression.
     pub(super) bytes_per_second: f64,
     pub(super) groups: u16,
     pub(super) retention_seconds: f64,
@@ -198,7 +198,7 @@ fn replicas_in_leaders_zone(replicas: f64, zones: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::cost::PriceFile;
+    use crate::spec::prices::PriceFile;
 
     const MIB: f64 = 1_048_576.0;
     const FOLLOWERS: &str = "fetch_from_followers = true";

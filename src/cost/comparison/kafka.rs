@@ -4,20 +4,19 @@ use std::fmt;
 
 use super::batching::Batching;
 use super::cluster::{ClusterCost, ClusterName, ClusterSetup, Demand};
+use crate::base::amounts::dollars;
+use crate::base::units::{Rate, Seconds};
 use crate::cost::time::{DAY_SECONDS, MONTH_SECONDS};
 use crate::cost::{BillRange, Topic};
-use crate::model::amounts::dollars;
-use crate::model::config::CommitInterval;
-use crate::model::cost::KafkaPrices;
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
-use crate::model::units::{Rate, Seconds};
+use crate::results::result::StepReport;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
+use crate::spec::prices::KafkaPrices;
 
 #[derive(Clone, Debug)]
 pub(crate) struct KafkaSide {
     pub(crate) topic: Topic,
-    /// `None` if the topic's compression doesn't depend on its batches, or if they are unknown.
-    pub(crate) batching: Option<Batching>,
+    pub(crate) batching: Batching,
     /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
     pub(crate) retention_seconds: Option<f64>,
     /// The user's own cluster, or else the default one.
@@ -39,7 +38,7 @@ impl KafkaSide {
         let prices = info.price_basis.kafka_prices.clone();
         let retention_seconds = match prices.retention_days {
             Some(days) => Some(days * DAY_SECONDS),
-            None => info.settings.retention.map(Seconds::as_f64),
+            None => info.spec.retention().map(Seconds::as_f64),
         };
         // Older results lack `kafka_prices_given`, but flags can set only these two fields.
         let from_flags = KafkaPrices {
@@ -61,21 +60,16 @@ impl KafkaSide {
         }
     }
 
-    /// This side with the messages that a run has sent; `None` if they can't be priced.
-    pub(crate) fn as_sent_in(&self, step: &StepReport) -> Option<Self> {
+    /// This side with the compression that a run has counted; `None` if it can't be priced.
+    pub(crate) fn counted_in(&self, step: &StepReport) -> Option<Self> {
         let mut side = self.clone();
-        match self.topic.as_sent_in(step) {
+        match self.topic.counted_in(step) {
             Some(topic) => side.topic = topic,
             None if self.given_usd.is_some() => {}
             None => return None,
         }
-        if let Some(batching) = &mut side.batching {
-            if let Some(batches) = &step.kafka_batches {
-                batching.resample(batches, side.topic.raw_bytes());
-            }
-            if !step.has_store() {
-                batching.calibrate(step.rate, side.topic.ratio());
-            }
+        if !step.has_store() {
+            side.batching.calibrate(step);
         }
         Some(side)
     }
@@ -84,15 +78,13 @@ impl KafkaSide {
     /// values of a varied retention or commit interval.
     pub(crate) fn compare_with(&mut self, store: &Self, commit_interval: CommitInterval) {
         self.retention_seconds = store.retention_seconds.or(self.retention_seconds);
-        if let Some(batching) = &mut self.batching {
-            batching.store_interval = commit_interval;
-        }
+        self.batching.store_interval = commit_interval;
     }
 
     /// The topic as it compresses in the batches of a cluster, at `rate`.
     pub(crate) fn topic_on(&self, cluster: ClusterName, rate: Rate) -> Topic {
-        match &self.batching {
-            Some(batching) => self.topic.with_ratio(batching.ratio(cluster, rate)),
+        match self.batching.ratio(&self.topic, cluster, rate) {
+            Some(ratio) => self.topic.with_ratio(ratio),
             None => self.topic.clone(),
         }
     }
@@ -109,7 +101,8 @@ impl KafkaSide {
 
     fn demand(&self, cluster: ClusterName, rate: Rate) -> Demand {
         Demand {
-            bytes_per_second: rate.per_second() * self.topic_on(cluster, rate).compressed_bytes(),
+            bytes_per_second: rate.per_second()
+                * self.batching.log_bytes(&self.topic, cluster, rate),
             groups: self.topic.groups,
             retention_seconds: self.retention_seconds.unwrap_or(MONTH_SECONDS),
         }
@@ -189,6 +182,6 @@ impl fmt::Display for KafkaCost {
 #[cfg(test)]
 impl Default for KafkaSide {
     fn default() -> Self {
-        Self::new(&crate::model::tests::info_of(""))
+        Self::new(&crate::spec::tests::info_of("--message-size 1024"))
     }
 }

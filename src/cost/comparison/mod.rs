@@ -13,8 +13,8 @@ use serde::Serialize;
 
 use self::kafka::{KafkaCost, KafkaSide};
 use super::{BillRange, PriceOrigin, PricedTraffic};
-use crate::model::amounts::rounded_usd;
-use crate::model::units::Seconds;
+use crate::base::amounts::rounded_usd;
+use crate::base::units::Seconds;
 
 /// A smaller difference makes no side cheaper.
 const CENT: f64 = 0.01;
@@ -29,6 +29,9 @@ pub(crate) enum Cheaper {
     Kafka,
     /// The store's bill lies between the tuned and the default cluster, at least in part.
     DependsOnCluster,
+    /// The store's bill is for all of its machines, and Kafka's only for this topic. The store is
+    /// cheaper if the topic takes a small enough share of those machines.
+    DependsOnShare,
     /// Kafka's cost lies within the range of the store's bill.
     TooClose,
 }
@@ -105,11 +108,23 @@ impl CostComparison {
         self.kafka_cost().range().lowest + CENT < self.store.cost.possible().lowest
     }
 
+    /// The share of the store's machines at which the topic costs as much as on the cheapest cluster.
+    /// Returns `None` if the bill has no machines, or if no share of them changes the cheaper side.
+    pub(crate) fn break_even_share(&self) -> Option<f64> {
+        let machines_usd = self.store.deployment.machines_usd();
+        let other_usd = self.store.cost.likely().highest - machines_usd;
+        let left_usd = self.kafka_cost().range().lowest - other_usd;
+        let is_between = 0.0 < left_usd && left_usd < machines_usd - CENT;
+        is_between.then(|| left_usd / machines_usd)
+    }
+
     fn lower_amount(&self) -> Cheaper {
         let store = self.store.cost.possible();
         let kafka = self.kafka_cost().range();
         if store.highest + CENT < kafka.lowest {
             Cheaper::Store
+        } else if self.break_even_share().is_some() {
+            Cheaper::DependsOnShare
         } else if kafka.highest + CENT < store.lowest {
             Cheaper::Kafka
         } else if store.lowest <= kafka.lowest + CENT && kafka.highest <= store.highest + CENT {

@@ -6,12 +6,12 @@
 use serde::Serialize;
 
 use super::Planner;
+use crate::base::amounts::significant;
+use crate::base::units::Rate;
 use crate::cost::{ClusterName, ClusterSetup, CostComparison};
-use crate::model::amounts::significant;
-use crate::model::cost::KafkaRules;
-use crate::model::info::RunInfo;
-use crate::model::units::Rate;
-use crate::model::workload::Records;
+use crate::spec::info::RunInfo;
+use crate::spec::prices::KafkaRules;
+use crate::spec::workload::Records;
 
 /// The search begins and ends at these throughputs, before compression.
 const MIN_BYTES_PER_SECOND: f64 = 100.0;

@@ -9,11 +9,11 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use super::PlanError;
-use crate::model::info::RunInfo;
-use crate::model::units::Rate;
-use crate::model::workload::compression::SAMPLE_START_US;
-use crate::model::workload::{Keys, Payload, Records, Sampling, footer_bytes};
-use s3mq_queue::Batch;
+use crate::base::units::Rate;
+use crate::spec::info::RunInfo;
+use crate::spec::workload::compression::SAMPLE_START_US;
+use crate::spec::workload::{MessageKeys, Payload, Records, Sampling, footer_bytes};
+use s3mq_queue::command::Batch;
 
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;
@@ -105,13 +105,12 @@ impl<'a> FileSizes<'a> {
     /// The size of a file with this many generated messages.
     fn generated_bytes(&self, rate: Rate, messages: u64) -> Result<u64, PlanError> {
         let info = self.info;
-        let mut payload = Payload::with_ratio(
-            info.content.message.message_size,
-            info.content.message.payload,
-            info.content.compression_ratio,
-            info.settings.seed,
-        );
-        let mut file = SampleFile::new(info, rate, messages as usize);
+        let mut payload = info
+            .spec
+            .workload
+            .message
+            .generator(info.spec.workload.seed);
+        let mut file = SampleFile::new(info, None, rate, messages as usize);
         for _ in 0..messages {
             file.push_generated(&mut payload);
         }
@@ -127,14 +126,14 @@ impl<'a> FileSizes<'a> {
     ) -> Result<f64, PlanError> {
         let sampling = Sampling {
             messages,
-            producers: self.info.settings.producers,
-            overhead_bytes: footer_bytes(self.info.content.rows.as_ref()),
+            producers: self.info.spec.workload.producers,
+            overhead_bytes: footer_bytes(self.info.spec.rows()),
             max_batches: MAX_SAMPLED_FILES,
         };
-        sampling.mean_batch_bytes(records, |messages| {
-            let mut file = SampleFile::new(self.info, rate, messages.len());
-            for message in messages {
-                file.push_record(message)?;
+        sampling.mean_batch_bytes(records, |numbers| {
+            let mut file = SampleFile::new(self.info, Some(records), rate, numbers.len());
+            for &number in numbers {
+                file.push_record(records.message_at(number), number)?;
             }
             file.bytes()
         })
@@ -145,22 +144,22 @@ impl<'a> FileSizes<'a> {
 struct SampleFile<'a> {
     info: &'a RunInfo,
     rate: Rate,
-    keys: Option<Keys>,
+    keys: Option<MessageKeys>,
     batch: Batch,
     /// The time of the last hand-over, in units of [`HAND_OVER_US`].
     last_hand_over: i64,
 }
 
 impl<'a> SampleFile<'a> {
-    fn new(info: &'a RunInfo, rate: Rate, capacity: usize) -> Self {
-        let batch = match &info.content.rows {
+    fn new(info: &'a RunInfo, records: Option<&Records>, rate: Rate, capacity: usize) -> Self {
+        let batch = match info.spec.rows() {
             Some(rows) => rows.table.batch(),
             None => Batch::with_capacity(capacity, 0),
         };
         Self {
             info,
             rate,
-            keys: info.settings.keys(),
+            keys: info.spec.keys(records),
             batch,
             last_hand_over: 0,
         }
@@ -168,13 +167,13 @@ impl<'a> SampleFile<'a> {
 
     /// Hands the next message over, and returns its due time.
     fn hand_over(&mut self) -> i64 {
-        let run = &self.info.settings;
-        let number = self.batch.len() as u64 * u64::from(run.producers);
+        let spec = &self.info.spec;
+        let number = self.batch.len() as u64 * u64::from(spec.workload.producers);
         let due_us = SAMPLE_START_US + self.rate.due_us(number);
 
         // With group commit, the data file itself contains the times at which its messages were
         // handed over.
-        if run.has_group_commit && due_us / HAND_OVER_US != self.last_hand_over {
+        if spec.has_group_commit() && due_us / HAND_OVER_US != self.last_hand_over {
             self.last_hand_over = due_us / HAND_OVER_US;
             self.batch.handed_over_at(due_us);
             self.batch.sealed_at(due_us);
@@ -191,13 +190,12 @@ impl<'a> SampleFile<'a> {
         }
     }
 
-    fn push_record(&mut self, record: &[u8]) -> Result<(), PlanError> {
-        let number = self.batch.len() as u64;
+    fn push_record(&mut self, record: &[u8], number: u64) -> Result<(), PlanError> {
         let due_us = self.hand_over();
 
         // A row is pushed together with its key and its due time.
-        if let Some(rows) = &self.info.content.rows {
-            let key = self.keys.map(|keys| keys.key_at(number));
+        if let Some(rows) = self.info.spec.rows() {
+            let key = self.keys.as_ref().and_then(|keys| keys.drawn_at(number));
             let pushed = rows.table.push(&mut self.batch, record, due_us, key);
             return pushed.map_err(|error| PlanError::Encoding(error.to_string()));
         }
@@ -211,7 +209,7 @@ impl<'a> SampleFile<'a> {
     }
 
     fn bytes(self) -> Result<u64, PlanError> {
-        let format = self.info.content.message.data_format();
+        let format = self.info.spec.producer_args().data_format();
         self.batch.file_bytes(format).map_err(PlanError::Encoding)
     }
 }
@@ -219,7 +217,7 @@ impl<'a> SampleFile<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn close_rates_share_a_sample_only_in_a_long_sweep() {

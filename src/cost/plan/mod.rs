@@ -4,11 +4,13 @@
 
 mod break_even;
 mod file_sizes;
+mod sent_part;
 
 use serde::Serialize;
 
 pub(crate) use self::break_even::{BreakEven, Crossing, MAX_BYTES_PER_SECOND};
 use self::file_sizes::FileSizes;
+pub(crate) use self::sent_part::whole_file_factor;
 use super::time::MONTH_SECONDS;
 use super::traffic::calculated::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
 use super::workload::writes::CrowdedTable;
@@ -16,13 +18,14 @@ use super::{
     ClusterCost, ClusterName, CostComparison, Deployment, KafkaSide, LatencyLimit, PricedTraffic,
     Saving, Stored, Traffic,
 };
-use crate::model::config::CommitInterval;
-use crate::model::cost::bill::Bill;
-use crate::model::cost::{Load, Prices};
-use crate::model::info::RunInfo;
-use crate::model::units::{Rate, Seconds};
-use crate::model::variant::{TRANSPORT, Variant};
-use crate::model::workload::Records;
+use crate::base::units::{Rate, Seconds};
+use crate::results::cost::Load;
+use crate::results::cost::bill::Bill;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
+use crate::spec::prices::Prices;
+use crate::spec::variant::{TRANSPORT, Variant};
+use crate::spec::workload::Records;
 
 /// The plan of one variant.
 #[derive(Debug)]
@@ -140,7 +143,7 @@ const LISTS_PER_ROLE: f64 = 7.0;
 
 /// About how long a bench takes for one sustained rate.
 pub(crate) fn run_seconds(info: &RunInfo) -> f64 {
-    let mut seconds = info.settings.duration.as_f64() + OVERHEAD_SECONDS;
+    let mut seconds = info.spec.timing.duration.as_f64() + OVERHEAD_SECONDS;
     if info.environment.workers.is_some() {
         seconds += COORDINATION_SECONDS;
     }
@@ -169,7 +172,7 @@ impl Plan {
         rates: &[Rate],
         limits: &[LatencyLimit],
     ) -> Result<Self, PlanError> {
-        if info.settings.commit_interval == CommitInterval::Auto {
+        if info.spec.commit_interval() == CommitInterval::Auto {
             return Err(PlanError::AutoInterval);
         }
 
@@ -192,9 +195,9 @@ impl Plan {
 
     /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) fn preload_usd(&self) -> f64 {
-        let run = &self.info.settings;
+        let spec = &self.info.spec;
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
-        let puts = 2 * run.preload_versions * u64::from(run.tables);
+        let puts = 2 * spec.preload_versions() * u64::from(spec.workload.tables);
         puts as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 
@@ -275,7 +278,7 @@ impl<'a> Planner<'a> {
         let billed = self.with_most(costs.store.traffic);
         let peak = self.steady_traffic(rate)?;
 
-        let duration = info.settings.duration;
+        let duration = info.spec.timing.duration;
         let bench = self.traffic(rate, duration)?;
         let requests = self.bench_requests(bench, duration.as_f64());
 
@@ -308,7 +311,7 @@ impl<'a> Planner<'a> {
             kafka: self.kafka.cost_on(&self.kafka.cluster, billed_rate),
             kafka_tuned: costs.kafka_cost().on(ClusterName::Tuned).cloned(),
             costs,
-            autocommit_duration_ms: info.settings.commit_interval,
+            autocommit_duration_ms: info.spec.commit_interval(),
             variant: info.origin.variant.to_text(),
         })
     }

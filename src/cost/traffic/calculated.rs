@@ -1,15 +1,14 @@
 //! Calculates the least and the most traffic of a workload. The same model is used for plans, for a
 //! bill's minimum cost, and to predict a run's traffic at another rate.
 
-use s3mq_queue::IDLE_LIST_INTERVAL;
-use s3mq_queue::command::{RANGE_BYTES, ranges_of};
+use s3mq_queue::command::{IDLE_LIST_INTERVAL, RANGE_BYTES, ranges_of};
 
 use super::{EntryReads, Traffic};
+use crate::base::units::Rate;
 use crate::cost::{Deployment, Stored};
-use crate::model::cost::Load;
-use crate::model::cost::bill::Loads;
-use crate::model::units::Rate;
-use crate::model::workload::footer_bytes;
+use crate::results::cost::Load;
+use crate::results::cost::bill::Loads;
+use crate::spec::workload::footer_bytes;
 
 /// The most commit PUTs a second that a producer sends while it races with other producers, on
 /// modelled S3 Standard. If it writes files faster, each commit carries several files.
@@ -159,7 +158,7 @@ impl Deployment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn producers_with_full_batches_may_lose_commits() {

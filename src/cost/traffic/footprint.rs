@@ -5,14 +5,13 @@ use std::ops::Add;
 
 use serde::Serialize;
 
+use crate::base::amounts::estimated_size;
+use crate::base::units::grouped;
 use crate::cost::bill::doubt::has_rough_traffic;
 use crate::cost::time::{MONTH_SECONDS, TIME_UNITS};
 use crate::cost::{Deployment, Traffic};
-use crate::model::amounts::estimated_size;
-use crate::model::config::DELETED_FILE_RETENTION;
-use crate::model::cost::Load;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::grouped;
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::options::DELETED_FILE_RETENTION;
 
 /// A number of objects with their total size. It describes what a store holds after a full
 /// retention period, or after a month if no retention is set. Within a [`Traffic`], it describes
@@ -87,27 +86,6 @@ impl Add for Stored {
         Self {
             bytes: self.bytes + other.bytes,
             objects: self.objects + other.objects,
-        }
-    }
-}
-
-/// The request load and the storage that a measured step would need in production.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Footprint {
-    /// The request load at the measured message rate. That rate is taken to be the peak in
-    /// production, which the store has to handle.
-    pub(crate) load: Load,
-    /// The data files, log entries and checkpoints that accumulate over one retention period. They
-    /// are calculated for the average message rate, which may be below the measured peak.
-    /// `None` if the run can't tell.
-    pub(crate) stored: Option<Stored>,
-}
-
-impl Footprint {
-    pub(crate) fn new(step: &StepReport, deployment: &Deployment) -> Self {
-        Self {
-            load: deployment.measured_load(step),
-            stored: Stored::predicted(step, deployment),
         }
     }
 }

@@ -7,10 +7,10 @@ pub(super) mod footprint;
 mod projection;
 
 use super::Stored;
-use crate::model::cost::Load;
-use crate::model::cost::bill::Loads;
-use crate::model::events::{Purpose, Requests};
-use crate::model::result::StepReport;
+use crate::results::cost::Load;
+use crate::results::cost::bill::Loads;
+use crate::results::events::{Purpose, Requests};
+use crate::results::result::StepReport;
 
 /// The requests, messages and objects per second of a workload, either measured or planned.
 #[derive(Clone, Copy, Debug, Default)]

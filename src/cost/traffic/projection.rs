@@ -2,17 +2,27 @@
 //! method.
 
 use super::{EntryReads, Traffic};
+use crate::base::units::Rate;
 use crate::cost::{Deployment, Stored};
-use crate::model::cost::Load;
-use crate::model::cost::bill::Loads;
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
+use crate::results::cost::Load;
+use crate::results::cost::bill::Loads;
+use crate::results::result::StepReport;
 
 /// A deployment together with the message rate at which it runs.
 #[derive(Clone, Copy)]
 pub(crate) struct Scenario<'a> {
     deployment: &'a Deployment,
     rate: Rate,
+    /// How many times larger the data files are than those of the traffic that is scaled.
+    file_factor: f64,
+}
+
+impl Scenario<'_> {
+    /// The minimum traffic, with messages like those of `sample`.
+    fn least_traffic(self, sample: &Traffic) -> Traffic {
+        let sample = sample.with_larger_files(self.file_factor);
+        self.deployment.least_traffic_at(self.rate, &sample)
+    }
 }
 
 impl Deployment {
@@ -20,17 +30,20 @@ impl Deployment {
         Scenario {
             deployment: self,
             rate,
+            file_factor: 1.0,
         }
     }
 }
 
 impl Traffic {
     /// The traffic that the bill is based on: the measured traffic, scaled down to the average rate
-    /// if that is below the step's rate. A client that ages is billed for exactly what it sent.
+    /// if that is below the step's rate, and scaled to the whole payload file. A client that ages
+    /// is billed for exactly the requests that it sent.
     pub(crate) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
         let mut measured = Self::measured(step);
+        let file_factor = step.whole_file_factor.unwrap_or(1.0);
         if deployment.client.ages() {
-            return measured;
+            return measured.with_larger_files(file_factor);
         }
 
         // A bench's log entries carry the times of its messages, which can make them ten times as
@@ -38,12 +51,29 @@ impl Traffic {
         measured.entries = deployment.log_entries(measured.files, measured.entries.objects);
 
         let billed_rate = deployment.billed_rate(step.rate);
-        if billed_rate == step.rate {
+        if billed_rate == step.rate && file_factor == 1.0 {
             return measured;
         }
 
         let deployment = deployment.paced_like(step);
-        measured.projected(deployment.at(step.rate), deployment.at(billed_rate))
+        let mut as_run = deployment.clone();
+        if file_factor != 1.0 {
+            let fitting = as_run.messages_per_full_file / as_run.topic.size_factor_in(step);
+            as_run.messages_per_full_file = fitting.max(1.0);
+        }
+        let billed = Scenario {
+            file_factor,
+            ..deployment.at(billed_rate)
+        };
+        measured.projected(as_run.at(step.rate), billed)
+    }
+
+    /// The same requests, with data files that are `factor` times as large.
+    fn with_larger_files(mut self, factor: f64) -> Self {
+        self.files.bytes *= factor;
+        self.loads.uploads.bytes_sent *= factor;
+        self.loads.downloads.bytes_received *= factor;
+        self
     }
 
     /// Scales this traffic from the scenario `before`, in which it occurred, to the scenario
@@ -52,8 +82,8 @@ impl Traffic {
     /// The model calculates the minimum traffic of both scenarios. Requests beyond the minimum,
     /// such as missed polls and lost commit races, are scaled by the same factor as the minimum.
     pub(crate) fn projected(&self, before: Scenario, after: Scenario) -> Self {
-        let old = before.deployment.least_traffic_at(before.rate, self);
-        let new = after.deployment.least_traffic_at(after.rate, self);
+        let old = before.least_traffic(self);
+        let new = after.least_traffic(self);
 
         // Consumers poll even without commits, so their GETs never drop below the idle polling
         // rate.

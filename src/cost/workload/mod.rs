@@ -6,18 +6,20 @@ pub(super) mod writes;
 use std::time::Duration;
 
 use s3mq_queue::SubscriptionType;
-use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
+use s3mq_queue::command::SubscriptionOptions;
 
 use self::topic::Topic;
-use crate::model::client::Client;
-use crate::model::config::CommitInterval;
-use crate::model::cost::{Load, PRICED_REGION, Prices};
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
-use crate::model::store::StoreKind;
-use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{
-    Arrival, Keys, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo,
+use crate::base::units::{Rate, Seconds};
+use crate::cost::time::HOURS_A_MONTH;
+use crate::results::cost::Load;
+use crate::results::result::StepReport;
+use crate::spec::client::Client;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
+use crate::spec::prices::{PRICED_REGION, Prices};
+use crate::spec::store::StoreKind;
+use crate::spec::workload::{
+    Arrival, KeyProfile, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo,
 };
 
 /// The mean number of messages per commit interval at which a producer counts as steadily busy.
@@ -27,7 +29,7 @@ const STEADY_MESSAGES: f64 = 5.0;
 /// A subscription's settings and its number of consumers.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscription {
-    pub(crate) settings: SubscriptionSettings,
+    pub(crate) settings: SubscriptionOptions,
     consumers_per_table: u16,
 }
 
@@ -48,7 +50,7 @@ pub(crate) struct Deployment {
     pub(crate) topic: Topic,
     pub(crate) arrival: Arrival,
     /// The keys by which messages are partitioned; `None` if the producers take turns.
-    pub(super) partition_keys: Option<Keys>,
+    pub(super) partition_keys: Option<KeyProfile>,
     /// The fraction of all messages that each producer sends.
     pub(super) shares: Vec<f64>,
     pub(crate) messages_per_full_file: f64,
@@ -83,6 +85,7 @@ pub(crate) struct Deployment {
     pub(crate) is_on_priced_store: bool,
     /// Whether the store itself charges the prices. Always true for the user's own prices.
     pub(crate) is_billed: bool,
+    /// Whether the run was on the embedded store, without the model of a real one.
     pub(crate) is_on_test_server: bool,
     /// The size of the data files with zstd, as a fraction of their current size; `None` if it is
     /// unknown, or if the files are already compressed.
@@ -91,38 +94,38 @@ pub(crate) struct Deployment {
 
 impl Deployment {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        let run = &info.settings;
+        let spec = &info.spec;
         let messages_that_fit = (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor();
-        let subscribed = run.subscription.settings(ConsumerSettings::default());
+        let subscribed = spec.subscribed().pop();
         let subscription = subscribed.map(|subscribed| Subscription {
             settings: subscribed.options,
-            consumers_per_table: run.consumers,
+            consumers_per_table: spec.workload.consumers,
         });
         let topic = Topic::new(info);
-        let partition_keys = match run.partition_by {
-            PartitionBy::Key => run.keys(),
+        let partition_keys = match spec.workload.partition_by {
+            PartitionBy::Key => info.key_profile(),
             PartitionBy::RoundRobin => None,
         };
 
         Self {
-            client: run.client,
-            arrival: run.arrival,
+            client: spec.client().unwrap_or_default(),
+            arrival: spec.workload.arrival,
+            shares: producer_shares(partition_keys.as_ref(), spec.workload.producers),
             partition_keys,
-            shares: producer_shares(partition_keys, run.producers),
             messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
-            rows: info.content.rows.clone(),
-            records: info.content.payload_file.as_ref().map(|file| file.records),
-            producers: run.producers,
-            tables: run.tables,
-            has_group_commit: run.has_group_commit,
-            commit_seconds: run.commit_interval.as_duration().as_secs_f64(),
-            has_auto_interval: run.commit_interval == CommitInterval::Auto,
+            rows: spec.rows().cloned(),
+            records: spec.workload.payload_file.as_ref().map(|file| file.records),
+            producers: spec.workload.producers,
+            tables: spec.workload.tables,
+            has_group_commit: spec.has_group_commit(),
+            commit_seconds: spec.commit_interval().as_duration().as_secs_f64(),
+            has_auto_interval: spec.commit_interval() == CommitInterval::Auto,
             subscription,
-            idle_pause: info.idle_pause(),
-            polls_at_fixed_times: info.polls_at_fixed_times(),
-            checkpoint_interval: run.checkpoint_interval,
-            makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
-            retention: run.retention,
+            idle_pause: spec.idle_pause(),
+            polls_at_fixed_times: spec.polls_at_fixed_times(),
+            checkpoint_interval: spec.checkpoint_interval(),
+            makes_extra_checkpoints: spec.given_checkpoint_interval().is_none(),
+            retention: spec.retention(),
             round_interval: None,
             average_rate: info.pricing.average_rate,
             prices: info.pricing.prices.clone(),
@@ -130,7 +133,8 @@ impl Deployment {
             kms_per_million: info.price_basis.kms_per_million,
             is_on_priced_store: is_on_priced_store(info),
             is_billed: is_billed(info),
-            is_on_test_server: info.environment.store_traits.kind == StoreKind::Embedded,
+            is_on_test_server: info.environment.store_traits.kind == StoreKind::Embedded
+                && modelled_store(info).is_none(),
             zstd_share: if topic.is_compressed() {
                 None
             } else {
@@ -142,7 +146,7 @@ impl Deployment {
 
     pub(crate) fn set_producers(&mut self, producers: u16) {
         self.producers = producers;
-        self.shares = producer_shares(self.partition_keys, producers);
+        self.shares = producer_shares(self.partition_keys.as_ref(), producers);
     }
 
     /// Whether messages are assigned to producers round-robin, and not by their keys.
@@ -154,11 +158,16 @@ impl Deployment {
         self.producers > self.tables
     }
 
+    /// What the store's own machines cost in a month, whatever else they serve.
+    pub(crate) fn machines_usd(&self) -> f64 {
+        self.prices.machines_hour * HOURS_A_MONTH
+    }
+
     pub(crate) fn price_origin(&self) -> PriceOrigin {
         match self.priced_store {
             Some(store) if store.is_aws() => PriceOrigin::Aws,
             Some(_) => PriceOrigin::OutsideAws,
-            None if self.prices.are_own_machines() => PriceOrigin::OutsideAws,
+            None if self.prices.are_own_machines => PriceOrigin::OutsideAws,
             None => PriceOrigin::File,
         }
     }
@@ -268,24 +277,20 @@ impl Deployment {
     }
 }
 
-fn producer_shares(partition_keys: Option<Keys>, producers: u16) -> Vec<f64> {
+fn producer_shares(partition_keys: Option<&KeyProfile>, producers: u16) -> Vec<f64> {
     match partition_keys {
         Some(keys) => keys.shares_of(producers),
         None => vec![f64::from(producers).recip(); producers.into()],
     }
 }
 
+/// The real store whose times the run's model has.
+fn modelled_store(info: &RunInfo) -> Option<StoreKind> {
+    StoreKind::of_model(&info.environment.store_model.as_ref()?.name)
+}
+
 fn is_on_priced_store(info: &RunInfo) -> bool {
-    let measured = match info
-        .environment
-        .store_model
-        .as_ref()
-        .map(|model| model.name.as_str())
-    {
-        Some("s3-standard") => StoreKind::Aws,
-        Some("s3-express") => StoreKind::Express,
-        _ => info.environment.store_traits.kind,
-    };
+    let measured = modelled_store(info).unwrap_or(info.environment.store_traits.kind);
     info.price_basis
         .priced_store
         .is_none_or(|priced| priced == measured)
@@ -303,7 +308,7 @@ fn is_billed(info: &RunInfo) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     impl Default for Deployment {
         fn default() -> Self {

@@ -1,17 +1,16 @@
 //! The topic that both sides of a comparison carry: its messages, and who reads them.
 
 use crate::cost::{Obstacle, Traffic};
-use crate::model::info::RunInfo;
-use crate::model::kafka::KafkaInfo;
-use crate::model::result::{PayloadFile, StepReport};
-use crate::model::workload::Payload;
-use s3mq_queue::DataCompression;
+use crate::results::result::StepReport;
+use crate::spec::PayloadFile;
+use crate::spec::info::RunInfo;
+use crate::spec::workload::Payload;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Topic {
     /// The mean size of a message before compression. For a row, this is the size of its JSON.
-    message_bytes: f64,
-    key_bytes: f64,
+    pub(crate) message_bytes: f64,
+    pub(crate) key_bytes: f64,
     /// What such a message adds to a producer's `data_bytes`.
     data_bytes: f64,
     has_rows: bool,
@@ -27,8 +26,10 @@ pub(crate) struct Topic {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Compression {
     Off,
-    /// The ratio was given, counted, or calculated for the batches that are sent.
+    /// The ratio was given, or calculated for the batches that are sent.
     Ratio(f64),
+    /// A run has counted this ratio. It includes all overhead, so it may be below 1.
+    Counted(f64),
     /// The ratio is that of long batches. Shorter ones compress worse.
     Sampled(f64),
     /// An older result doesn't record the ratio. Only a run can tell the ratio of Kafka's client.
@@ -37,18 +38,15 @@ enum Compression {
 
 impl Compression {
     fn new(info: &RunInfo) -> Self {
-        if let Some(kafka) = &info.environment.kafka {
-            return match codec(kafka) {
-                Some(_) => Self::Unknown,
-                None => Self::Off,
-            };
-        }
-        if info.content.message.data_compression == DataCompression::None {
+        if !info.is_compressed() {
             return Self::Off;
         }
-        if let Some(ratio) = info.content.compression_ratio {
+        if info.spec.kafka().is_some() {
+            return Self::Unknown;
+        }
+        if let Some(ratio) = info.spec.workload.message.compression_ratio {
             return Self::Ratio(
-                Payload::compressed_share(info.content.message.bytes(), ratio).recip(),
+                Payload::compressed_share(info.spec.workload.message.bytes(), ratio).recip(),
             );
         }
         match info.compression.sampled_compression_ratio {
@@ -64,34 +62,31 @@ impl Topic {
             message_bytes: info.mean_message_bytes(),
             key_bytes: info.mean_key_bytes(),
             data_bytes: info.expected_data_bytes(),
-            has_rows: info.content.rows.is_some(),
+            has_rows: info.spec.rows().is_some(),
             compression: Compression::new(info),
-            is_realistic: info.content.payload_file.is_some()
-                || info.content.compression_ratio.is_some(),
+            is_realistic: info.spec.workload.payload_file.is_some()
+                || info.spec.workload.message.compression_ratio.is_some(),
             compression_warning: compression_warning(info),
-            groups: info.settings.consumer_groups(),
+            groups: info.spec.consumer_groups(),
         }
     }
 
-    /// The topic with the messages that a run has sent; `None` if their compressed size is unknown.
-    pub(crate) fn as_sent_in(&self, step: &StepReport) -> Option<Self> {
+    /// The topic with the compression that a run has counted, unless that was known before. Returns
+    /// `None` if it stays unknown.
+    pub(crate) fn counted_in(&self, step: &StepReport) -> Option<Self> {
         let producer = &step.producer;
         if producer.committed == 0 {
             return None;
         }
-        let messages = producer.committed as f64;
-
         let mut topic = self.clone();
-        let factor = self.size_factor_in(step);
-        topic.message_bytes *= factor;
-        topic.data_bytes *= factor;
         if self.compression == Compression::Unknown {
             // The columns of rows say nothing about how well their JSON compresses.
             if self.has_rows || producer.file_bytes == 0 {
                 return None;
             }
-            let ratio = topic.raw_bytes() * messages / producer.file_bytes as f64;
-            topic.compression = Compression::Ratio(ratio.max(1.0));
+            let sent_bytes = self.message_bytes * self.size_factor_in(step) + self.key_bytes;
+            let ratio = sent_bytes * producer.committed as f64 / producer.file_bytes as f64;
+            topic.compression = Compression::Counted(ratio);
         }
         Some(topic)
     }
@@ -110,12 +105,17 @@ impl Topic {
     pub(crate) fn ratio(&self) -> f64 {
         match self.compression {
             Compression::Ratio(ratio) | Compression::Sampled(ratio) => ratio,
+            Compression::Counted(ratio) => ratio.max(1.0),
             Compression::Off | Compression::Unknown => 1.0,
         }
     }
 
-    pub(crate) fn compressed_bytes(&self) -> f64 {
-        self.raw_bytes() / self.ratio()
+    /// The bytes that are sent for a message, with all overhead, if a run has counted them.
+    pub(crate) fn counted_bytes(&self) -> Option<f64> {
+        match self.compression {
+            Compression::Counted(ratio) => Some(self.raw_bytes() / ratio),
+            _ => None,
+        }
     }
 
     pub(crate) fn with_ratio(&self, ratio: f64) -> Self {
@@ -154,7 +154,7 @@ impl Topic {
         match self.compression {
             Compression::Off => "uncompressed".to_owned(),
             Compression::Unknown => "compressed".to_owned(),
-            _ if self.obstacle().is_some() => "unrealistically compressed".to_owned(),
+            _ if self.compression_warning.is_some() => "unrealistically compressed".to_owned(),
             _ => format!("compressed {}", self.ratio_in_words()),
         }
     }
@@ -165,20 +165,24 @@ impl Topic {
     }
 }
 
-/// The compression codec of Kafka's client; `None` if compression is off.
-fn codec(kafka: &KafkaInfo) -> Option<&String> {
-    kafka
-        .settings
-        .get("compression.type")
-        .filter(|codec| !codec.eq_ignore_ascii_case("none"))
-}
-
 /// Returns a warning if the run compresses messages that compress better than real ones.
 fn compression_warning(info: &RunInfo) -> Option<String> {
-    let records = info.content.payload_file.as_ref().map(PayloadFile::stats);
-    let Some(kafka) = &info.environment.kafka else {
-        return info.content.message.data_file_warning(records);
+    let records = info
+        .spec
+        .workload
+        .payload_file
+        .as_ref()
+        .map(PayloadFile::stats);
+    let Some(kafka) = info.spec.kafka() else {
+        return info
+            .spec
+            .workload
+            .message
+            .data_file_warning(info.spec.producer_args(), records);
     };
-    let setting = format!("Kafka's compression.type={}", codec(kafka)?);
-    info.content.message.compression_warning(&setting, records)
+    let setting = format!("Kafka's compression.type={}", kafka.codec()?);
+    info.spec
+        .workload
+        .message
+        .compression_warning(&setting, records)
 }

@@ -5,11 +5,11 @@
 //! become empty.
 
 use super::Deployment;
+use crate::base::units::{Rate, grouped};
 use crate::cost::time::DAY_SECONDS;
-use crate::model::config::{COMPRESSION_WINDOW_BYTES, compresses_too_well};
-use crate::model::store::StoreKind;
-use crate::model::units::{Rate, grouped};
-use crate::model::workload::{Arrival, records_per_producer};
+use crate::spec::options::{COMPRESSION_WINDOW_BYTES, compresses_too_well};
+use crate::spec::store::StoreKind;
+use crate::spec::workload::{Arrival, records_per_producer};
 
 /// How many data files and commits all producers write together.
 #[derive(Clone, Copy, Debug)]
@@ -185,9 +185,9 @@ fn capped_poisson_mean(mean: f64, cap: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::fixtures::nothing_measured;
-    use crate::model::result::StepReport;
-    use crate::model::tests::{info_of, rows_of};
-    use crate::model::workload::KeyColumn;
+    use crate::results::result::StepReport;
+    use crate::spec::tests::{info_of, rows_of};
+    use crate::spec::workload::KeyColumn;
 
     fn files_per_second(flags: &str, rate: &str) -> f64 {
         let deployment = Deployment::new(&info_of(flags));
@@ -228,7 +228,7 @@ mod tests {
             ("2097152", "", Some("524,288")),
         ] {
             let mut info = info_of(flags);
-            info.content.rows = Some(rows_of("id", KeyColumn::Omitted));
+            info.spec.queue_mut().unwrap().rows = Some(rows_of("id", KeyColumn::Omitted));
             let rows = Deployment {
                 records: Some(5_000),
                 ..Deployment::new(&info)

@@ -1,66 +1,14 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
-use crate::analysis::judge::machine::machine_limits;
-use crate::measure::{Stage, StageSummary};
-use crate::model::amounts::{latency, measured_rate};
-use crate::model::assertion::Assertion;
-use crate::model::cause::{Cause, MachineSign};
-use crate::model::result::{Outcome, StepReport};
-use crate::model::role::Kind;
-use crate::system::machine::MachineLoad;
+use crate::base::amounts::{latency, measured_rate};
+use crate::base::measure::{Stage, StageSummary};
+use crate::base::system::machine::MachineLoad;
+use crate::results::cause::{Cause, MachineSign};
+use crate::results::machine::machine_limits;
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::assertion::Assertion;
+use crate::spec::role::Kind;
 use s3mq_queue::WaitReason;
-
-/// The causes of a run's verdict. An older result has only reasons in words, so the causes that
-/// readers look for are restored from its other fields.
-pub(super) fn causes(step: &StepReport) -> Vec<Cause> {
-    if !step.causes.is_empty() {
-        return step.causes.clone();
-    }
-
-    let mut restored = Vec::new();
-    for lost in &step.lost_leases {
-        let process = Kind::Consumer.name(lost.consumer, step.consumers.len());
-        restored.push(Cause::LostLease {
-            process,
-            loss: lost.loss,
-        });
-    }
-    if step.verdict.harness_bound {
-        let signs = machine_limits(
-            &step.producers,
-            &step.consumers,
-            step.bench_pause_seconds,
-            step.verdict.outcome,
-        );
-        restored.extend(signs.into_iter().map(Cause::Machine));
-    }
-
-    let shortfall = Cause::Shortfall {
-        achieved: step.producer.achieved_rate.unwrap_or(0.0),
-        target: step.rate.per_second(),
-    };
-    if step.verdict.reasons.contains(&shortfall.to_string()) {
-        restored.push(shortfall);
-    }
-
-    let mut causes = Vec::new();
-    for reason in step.verdict.reasons.iter().cloned() {
-        match restored
-            .iter()
-            .position(|cause| cause.to_string() == reason)
-        {
-            Some(index) => causes.push(restored.remove(index)),
-            None => causes.push(Cause::Recorded { reason }),
-        }
-    }
-    causes.extend(restored);
-    causes
-}
-
-/// The reasons for a run's verdict, as clauses for people.
-pub(crate) fn reasons(step: &StepReport) -> Vec<String> {
-    causes(step).iter().map(Cause::for_people).collect()
-}
 
 impl Cause {
     /// The cause as a clause, with its numbers in the forms that an answer has. `Display` gives the

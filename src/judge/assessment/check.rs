@@ -2,8 +2,8 @@
 
 use super::UndecidedReason;
 use super::causes::OtherLimit;
-use crate::model::assertion::Assertion;
-use crate::model::result::StepReport;
+use crate::results::result::StepReport;
+use crate::spec::assertion::Assertion;
 
 /// Whether a condition holds, allowing for the uncertainty of the measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
@@ -43,6 +43,8 @@ impl Check {
         let excuse = other_limit.filter(|limit| fails && limit.excuses(step.verdict.outcome));
         let undecided_reason = if fails && step.is_lossy() {
             None
+        } else if condition.is_about_cost() && step.client.ages() {
+            Some(UndecidedReason::AgingCost)
         } else if excuse == Some(OtherLimit::Kafka) {
             Some(UndecidedReason::Throttled)
         } else if excuse.is_some() {

@@ -2,8 +2,8 @@
 
 use super::Check;
 use crate::cost::{CostDoubt, MonthlyCost};
-use crate::model::result::StepReport;
-use crate::model::variant::distinct;
+use crate::results::result::StepReport;
+use crate::spec::variant::distinct;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Doubt {

@@ -6,16 +6,16 @@ mod check;
 mod doubt;
 mod verdict;
 
-use self::causes::{OtherLimit, causes, limiting_hash_share};
-use crate::model::assertion::Assertion;
-use crate::model::cause::{Cause, MachineSign};
-use crate::model::result::{Outcome, StepReport};
+use self::causes::{OtherLimit, limiting_hash_share};
+use crate::results::cause::{Cause, MachineSign};
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::assertion::Assertion;
 
-pub(crate) use causes::reasons;
 pub(crate) use check::{Check, Decision};
 pub(crate) use doubt::{Doubt, percentile_doubt};
 pub(crate) use verdict::{RunVerdict, UndecidedReason};
 
+#[derive(Clone, Debug)]
 pub(crate) struct Assessment {
     outcome: Outcome,
     /// The causes of the verdict, in the order of their rank.
@@ -31,7 +31,8 @@ pub(crate) struct Assessment {
 }
 
 impl Assessment {
-    pub(crate) fn new(objective: &[Assertion], step: &StepReport) -> Self {
+    /// Only [`Run::new`](super::run::Run::new) calls this.
+    pub(super) fn new(objective: &[Assertion], step: &StepReport) -> Self {
         let other_limit = OtherLimit::find(objective, step);
         let checks: Vec<_> = objective
             .iter()
@@ -40,7 +41,7 @@ impl Assessment {
             .collect();
         Self {
             outcome: step.verdict.outcome,
-            causes: causes(step),
+            causes: step.causes.clone(),
             other_limit,
             limiting_hash_share: limiting_hash_share(objective, step),
             sustained: Check::new(&Assertion::SUSTAINED, step, other_limit),
@@ -71,7 +72,7 @@ impl Assessment {
         decisions.fold(self.sustained.decision, Decision::min)
     }
 
-    pub(crate) fn verdict(&self) -> RunVerdict {
+    pub(super) fn verdict(&self) -> RunVerdict {
         match self.sustained.undecided_reason {
             _ if self.outcome == Outcome::Lossy => RunVerdict::Lossy,
             Some(reason) => RunVerdict::Undecided(reason),
@@ -172,25 +173,17 @@ impl Assessment {
         self.other_limit == Some(OtherLimit::Kafka)
     }
 
+    /// The reasons for the verdict, as clauses for people.
+    pub(crate) fn reasons(&self) -> Vec<String> {
+        self.causes.iter().map(Cause::for_people).collect()
+    }
+
     pub(crate) fn strongest_machine_sign(&self) -> Option<&MachineSign> {
         self.causes.iter().rev().find_map(|cause| match cause {
             Cause::Machine(sign) => Some(sign),
             _ => None,
         })
     }
-}
-
-/// The conditions that these rates don't meet, one line for each.
-pub(crate) fn failed_assertions(objective: &[Assertion], steps: &[StepReport]) -> Vec<String> {
-    let mut lines = Vec::new();
-    for step in steps {
-        for check in Assessment::new(objective, step).checks {
-            if let Some(failure) = check.failure_in_words() {
-                lines.push(format!("rate {}: {failure}", step.rate.grouped()));
-            }
-        }
-    }
-    lines
 }
 
 #[cfg(test)]

@@ -1,8 +1,5 @@
 //! The words for how a run did, and for why a conclusion is undecided. Results store a finer
-//! [`Outcome`](crate::model::result::Outcome), but people see only these words.
-
-use super::Assessment;
-use crate::model::result::StepReport;
+//! [`Outcome`](crate::results::result::Outcome), but people see only these words.
 
 /// Whether a run has carried its rate. The objective has no part in this.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -17,6 +14,7 @@ pub(crate) enum RunVerdict {
 /// longer run would remove only the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum UndecidedReason {
+    AgingCost,
     Throttled,
     SlowMachine,
     Clocks,
@@ -27,10 +25,6 @@ pub(crate) enum UndecidedReason {
 }
 
 impl RunVerdict {
-    pub(crate) fn of(step: &StepReport) -> Self {
-        Assessment::new(&[], step).verdict()
-    }
-
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Sustained => "sustained",
@@ -50,6 +44,7 @@ impl UndecidedReason {
     /// The reason as a clause that follows "since".
     pub(crate) fn clause(self) -> &'static str {
         match self {
+            Self::AgingCost => "no run predicts the cost of deltalake",
             Self::Throttled => "Kafka's client or a quota throttled the run",
             Self::SlowMachine => "a slow machine may be the limit",
             Self::Clocks => "the hosts' clocks are too uncertain",
@@ -61,26 +56,9 @@ impl UndecidedReason {
     }
 }
 
-impl StepReport {
-    /// The verdict for a table or a line of progress: `undecided (too short)`.
-    pub(crate) fn verdict_in_words(&self) -> String {
-        let verdict = RunVerdict::of(self);
-        let word = verdict.word();
-        if self.producer.interrupted {
-            return format!("{word} (partial, {:.0} s)", self.producer.sending_seconds);
-        }
-        match verdict {
-            RunVerdict::Undecided(UndecidedReason::Throttled) => format!("{word} (throttled)"),
-            RunVerdict::Undecided(UndecidedReason::SlowMachine) => format!("{word} (slow machine)"),
-            RunVerdict::Undecided(_) => format!("{word} (too short)"),
-            _ => word.to_owned(),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::model::result::Outcome::{Collapsed, Degrading, Lossy, Sustained};
+    use crate::results::result::Outcome::{Collapsed, Degrading, Lossy, Sustained};
 
     #[test]
     fn each_stored_verdict_has_one_word_and_at_most_one_reason() {
@@ -99,7 +77,8 @@ mod tests {
             step.verdict.outcome = outcome;
             step.verdict.harness_bound = harness_bound;
             step.tentative = tentative;
-            assert_eq!(step.verdict_in_words(), words, "{:?}", step.verdict);
+            let run = crate::fixtures::judged(&step, &[]);
+            assert_eq!(run.verdict_in_words(), words, "{:?}", step.verdict);
         }
     }
 }

@@ -6,11 +6,11 @@ use std::str::FromStr;
 
 use super::samples::{NotComparable, RateRuns, all_sustained, count_sustained};
 use super::{CompareError, Comparison, Finding, Point, RunSet, percent, ranks};
-use crate::analysis::judge::figure::SENT_NOT_CARRIED;
-use crate::analysis::judge::welch::{LEVEL, MIN_RUNS, holm};
-use crate::measure::Percentiles;
-use crate::model::figure::{Figure, Unit};
-use crate::model::result::Outcome;
+use crate::base::measure::Percentiles;
+use crate::judge::figure::SENT_NOT_CARRIED;
+use crate::judge::welch::{LEVEL, MIN_RUNS, holm};
+use crate::results::result::Outcome;
+use crate::spec::figure::{Figure, Unit};
 
 impl Comparison {
     /// A sentence that says that the limits hold; `None` if there are no limits, or a limit fails.
@@ -39,7 +39,7 @@ impl Comparison {
         self.failures.clone_from(&self.losses);
         self.check_all_runs_finished(after);
 
-        let has_store = before.steps().any(|step| step.has_store());
+        let has_store = before.steps().any(|run| run.has_store());
         let mut tests = Vec::new();
         for point in before.points_beside(after) {
             if has_store && !point.variant.is_gated() {
@@ -331,7 +331,7 @@ impl Limit {
         let must_be_sustained = self.figure == Figure::Cost && all_sustained(&runs.before);
         let mut after = Vec::new();
         for (run, &value) in runs.after.iter().zip(&samples.after) {
-            if must_be_sustained && run.verdict.outcome != Outcome::Sustained {
+            if must_be_sustained && run.outcome() != Outcome::Sustained {
                 after.push(badness(f64::MAX));
                 excess = Excess::NotSustained;
             } else {

@@ -14,14 +14,14 @@ use std::collections::BTreeSet;
 
 use strum::Display;
 
-use crate::analysis::judge::assessment::UndecidedReason;
-use crate::analysis::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
+use crate::base::amounts::without_signed_zero;
+use crate::base::units::Rate;
 use crate::cost::COMMIT_TOLERANCE;
-use crate::model::amounts::without_signed_zero;
-use crate::model::figure::Figure;
-use crate::model::record::{ComparedFigure, ComparisonRecord};
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
+use crate::judge::assessment::UndecidedReason;
+use crate::judge::run::Run;
+use crate::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
+use crate::results::record::{ComparedFigure, ComparisonRecord};
+use crate::spec::figure::Figure;
 use point::Point;
 use samples::{NotComparable, RateRuns, all_sustained, count_sustained, geometric_mean};
 
@@ -254,7 +254,8 @@ impl Comparison {
             match Row::of_figure(figure, runs) {
                 Ok(mut row) => {
                     // A bill with all commits is calculated, and so is less exact.
-                    if figure == Figure::Cost && runs.iter().any(|run| run.fewer_commits.is_some())
+                    if figure == Figure::Cost
+                        && runs.iter().any(|run| run.measured.fewer_commits.is_some())
                     {
                         row.min_difference = COMMIT_TOLERANCE;
                         self.notes.push(format!(
@@ -430,7 +431,7 @@ impl ComparedFigure {
 }
 
 /// The mean of a figure's `values`, as text. It is marked if the figure is in doubt in any run.
-fn shown_mean(figure: Figure, runs: &[&StepReport], values: &[f64]) -> String {
+fn shown_mean(figure: Figure, runs: &[&Run], values: &[f64]) -> String {
     let mut marks = runs.iter().map(|run| figure.mark(run));
     let mark = marks.find(|mark| !mark.is_empty()).unwrap_or_default();
     let mean = figure.unit().show_with_decimals(geometric_mean(values));

@@ -2,14 +2,13 @@
 
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
-use crate::analysis::judge::context::is_unpriced;
-use crate::analysis::judge::gates::GateCheck;
-use crate::analysis::judge::welch::MIN_RUNS;
-use crate::analysis::results::settings::later_kafka_defaults;
-use crate::cost::MonthlyCost;
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
-use crate::system::machine::MachineLoad;
+use crate::base::system::machine::MachineLoad;
+use crate::base::units::Rate;
+use crate::judge::currency::is_unpriced;
+use crate::judge::gates::GateCheck;
+use crate::judge::welch::MIN_RUNS;
+use crate::results::result::StepReport;
+use crate::results::settings::later_kafka_defaults;
 
 /// The notes on two sets as a whole.
 pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
@@ -29,7 +28,7 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         }
         if set
             .steps()
-            .any(|step| step.has_host_with(MachineLoad::is_overloaded_by_others))
+            .any(|run| run.has_host_with(MachineLoad::is_overloaded_by_others))
         {
             notes.push(format!(
                 "other programs overloaded a machine during the {name} set"
@@ -37,12 +36,12 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         }
         notes.extend_from_slice(&set.notes);
     }
-    let mut steps = before.steps().chain(after.steps());
-    if let Some(step) = steps.find(|step| step.client.ages()) {
+    let mut runs = before.steps().chain(after.steps());
+    if let Some(run) = runs.find(|run| run.client.ages()) {
         notes.push(format!(
             "the commits of {} slow as its log grows, so its figures hold only for runs of this \
              length",
-            step.client
+            run.client
         ));
     }
     notes.extend(on_kafka_defaults(before, after));
@@ -101,7 +100,7 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
 
     let mut notes = Vec::new();
     let is_own_store = after.runs.iter().flatten().all(|rate| {
-        let server = rate.result.producer.store_server.as_deref();
+        let server = rate.measured.producer.store_server.as_deref();
         is_unpriced(&rate.info, server)
     });
     if is_own_store {
@@ -118,10 +117,8 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
              older results lack",
         );
     }
-    if steps
-        .iter()
-        .any(|step| MonthlyCost::of_run(step).polling_usd > 0.0)
-    {
+    let mut runs = before.runs.iter().chain(&after.runs).flatten();
+    if runs.any(|run| run.cost.polling_usd > 0.0) {
         notes.push("the cost includes an estimate of the polls that notifications saved");
     }
     notes
@@ -132,7 +129,7 @@ pub(super) fn on_rate(runs: &RateRuns) -> Vec<String> {
     let point = &runs.point;
     let mostly_notified = runs
         .iter()
-        .filter_map(|run| run.consumer.discovery.as_ref())
+        .filter_map(|run| run.measured.consumer.discovery.as_ref())
         .map(|discovery| discovery.notified > discovery.polled);
 
     let mut notes = Vec::new();
@@ -141,7 +138,7 @@ pub(super) fn on_rate(runs: &RateRuns) -> Vec<String> {
             "{point}: some runs found commits by notification, others by polling"
         ));
     }
-    if is_mixed(runs.iter().map(StepReport::has_steady_state)) {
+    if is_mixed(runs.iter().map(|run| run.measured.has_steady_state())) {
         notes.push(format!(
             "{point}: only some costs are of the steady state; the others include the start"
         ));

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use crate::analysis::judge::sweep::span_variants;
-use crate::model::info::RunInfo;
-use crate::model::units::Rate;
-use crate::model::variant::{
+use crate::base::units::Rate;
+use crate::judge::sweep::span_variants;
+use crate::spec::info::RunInfo;
+use crate::spec::variant::{
     CLIENT, COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct, varied_names,
 };
 
@@ -53,11 +53,11 @@ pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
 /// own bench didn't vary them.
 fn value_in(info: &RunInfo, name: &str) -> Option<VariedOption> {
     match name {
-        COMMIT_INTERVAL if info.environment.kafka.is_none() => {
-            Some(VariedOption::interval(info.settings.commit_interval))
+        COMMIT_INTERVAL if info.spec.kafka().is_none() => {
+            Some(VariedOption::interval(info.spec.commit_interval()))
         }
-        CLIENT => info.client().map(VariedOption::client),
-        TRANSPORT => Some(VariedOption::transport(info.transport())),
+        CLIENT => info.spec.client().map(VariedOption::client),
+        TRANSPORT => Some(VariedOption::transport(info.spec.transport())),
         _ => info.origin.variant.get(name).cloned(),
     }
 }

@@ -5,23 +5,23 @@ use std::path::{Path, PathBuf};
 
 use super::point::{is_run_of, variants_beside};
 use super::{Point, is_mixed};
-use crate::analysis::judge::conclusion::Conclusion;
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::results::experiment::{Experiment, Figures, Finder, Unfinished};
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::run_result::RunResult;
-use crate::analysis::results::scope::Scope;
-use crate::analysis::results::settings::{Settings, differing_settings, display_name, refit_note};
-use crate::model::info::RunInfo;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::{Variant, distinct};
+use crate::base::units::Rate;
+use crate::judge::conclusion::Conclusion;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::experiment::{Experiment, Figures, Finder, Unfinished};
+use crate::results::read_error::ReadError;
+use crate::results::result::{Outcome, StepReport};
+use crate::results::scope::Scope;
+use crate::results::settings::{Settings, differing_settings, display_name, refit_note};
+use crate::spec::info::RunInfo;
+use crate::spec::variant::{Variant, distinct};
 
 /// Runs of the same sweep, or of the sweeps of a bench with several variants.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunSet {
     /// The rates of each run.
-    pub(super) runs: Vec<Vec<RunResult>>,
+    pub(super) runs: Vec<Vec<Run>>,
     /// The number of further runs that have no results.
     pub(super) unfinished: usize,
     pub(super) conclusion: Conclusion,
@@ -88,10 +88,12 @@ impl RunSet {
             ..Self::default()
         };
         let mut seen = BTreeSet::new();
-        for sweep in experiments.iter().flat_map(|experiment| &experiment.sweeps) {
-            if sweep.finished.is_empty() {
-                continue;
-            }
+        let mut sweeps = experiments
+            .iter()
+            .flat_map(Sweep::all_of)
+            .collect::<Vec<_>>();
+        sweeps.retain(|sweep| !sweep.finished.is_empty());
+        for sweep in sweeps {
             let directory = &sweep.directory;
             let canonical = directory
                 .canonicalize()
@@ -100,14 +102,14 @@ impl RunSet {
             if !is_new {
                 return Err(ReadError::GivenTwice(directory.clone()));
             }
-            set.runs.push(sweep.finished.clone());
+            set.runs.push(sweep.finished);
         }
         let planned: usize = experiments.iter().map(expected_sweeps).sum();
         set.unfinished = planned - set.runs.len();
 
         for variant in set.variants_beside(&set) {
             let rates = set.runs_of(&variant).flatten();
-            if is_mixed(rates.map(|rate| rate.result.has_store())) {
+            if is_mixed(rates.map(|rate| rate.measured.has_store())) {
                 return Err(ReadError::MixedTransports);
             }
         }
@@ -175,7 +177,7 @@ impl RunSet {
         points
     }
 
-    pub(super) fn runs_of(&self, variant: &Variant) -> impl Iterator<Item = &Vec<RunResult>> {
+    pub(super) fn runs_of(&self, variant: &Variant) -> impl Iterator<Item = &Vec<Run>> {
         self.runs
             .iter()
             .filter(|run| run.iter().all(|rate| is_run_of(variant, &rate.info)))
@@ -183,14 +185,13 @@ impl RunSet {
 
     /// The results of all rates in all runs.
     pub(super) fn steps(&self) -> impl Iterator<Item = &StepReport> {
-        self.runs.iter().flatten().map(|rate| &rate.result)
+        self.runs.iter().flatten().map(|rate| &rate.measured)
     }
 
     /// The result at `point` of each run that has this point.
-    pub(super) fn at(&self, point: &Point) -> Vec<&StepReport> {
+    pub(super) fn at(&self, point: &Point) -> Vec<&Run> {
         self.runs_of(&point.variant)
-            .filter_map(|run| run.iter().find(|stored| stored.result.rate == point.rate))
-            .map(|stored| &stored.result)
+            .filter_map(|run| run.iter().find(|stored| stored.rate() == point.rate))
             .collect()
     }
 
@@ -218,7 +219,7 @@ impl RunSet {
             let runs = self.at(&point);
             let lossy = runs
                 .iter()
-                .filter(|run| run.verdict.outcome == Outcome::Lossy)
+                .filter(|run| run.outcome() == Outcome::Lossy)
                 .count();
             if lossy > 0 {
                 lines.push(format!(
@@ -253,7 +254,7 @@ impl RunSet {
         self.runs
             .iter()
             .filter_map(|run| run.first())
-            .map(RunResult::settings)
+            .map(Run::settings)
             .collect()
     }
 

@@ -1,11 +1,11 @@
 //! The values that a comparison tests: one figure at one rate, in each run of both sets.
 
 use super::{Point, RunSet};
-use crate::analysis::judge::figure::NoValue;
-use crate::analysis::judge::welch::MIN_RUNS;
-use crate::cost::MonthlyCost;
-use crate::model::figure::{Figure, Unit};
-use crate::model::result::{Outcome, StepReport};
+use crate::judge::figure::NoValue;
+use crate::judge::run::Run;
+use crate::judge::welch::MIN_RUNS;
+use crate::results::result::Outcome;
+use crate::spec::figure::{Figure, Unit};
 
 /// Why a figure can't be compared at a rate.
 #[derive(Debug, thiserror::Error)]
@@ -24,8 +24,8 @@ pub(super) enum NotComparable {
 /// The runs of one rate and variant in both sets.
 pub(super) struct RateRuns<'a> {
     pub(super) point: Point,
-    pub(super) before: Vec<&'a StepReport>,
-    pub(super) after: Vec<&'a StepReport>,
+    pub(super) before: Vec<&'a Run>,
+    pub(super) after: Vec<&'a Run>,
 }
 
 impl<'a> RateRuns<'a> {
@@ -37,7 +37,7 @@ impl<'a> RateRuns<'a> {
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &'a StepReport> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &'a Run> {
         self.before.iter().chain(&self.after).copied()
     }
 
@@ -49,7 +49,7 @@ impl<'a> RateRuns<'a> {
     /// The figure in each run. Fails if any run lacks the figure, because the remaining runs alone
     /// would be misleading.
     pub(super) fn samples(&self, figure: Figure) -> Result<Samples, NotComparable> {
-        let value = |run: &&StepReport| self.value(figure, run);
+        let value = |run: &&Run| self.value(figure, run);
         let before: Vec<_> = self.before.iter().map(value).collect::<Result<_, _>>()?;
         let after: Vec<_> = self.after.iter().map(value).collect::<Result<_, _>>()?;
 
@@ -66,15 +66,15 @@ impl<'a> RateRuns<'a> {
         })
     }
 
-    fn value(&self, figure: Figure, run: &StepReport) -> Result<f64, NotComparable> {
-        if let Some(gap) = figure.gap(run) {
+    fn value(&self, figure: Figure, run: &Run) -> Result<f64, NotComparable> {
+        if let Some(gap) = figure.gap(&run.measured) {
             return Err(NotComparable::Gap(gap));
         }
-        let mut value = figure.value(run)?;
+        let mut value = figure.value(&run.measured)?;
         // Older results have no `bill`. If any run lacks it, all runs are compared by `cost` plus
         // polling.
-        if figure == Figure::Cost && self.iter().any(|other| other.bill.is_none()) {
-            value = run.cost.usd_per_month() + MonthlyCost::of_run(run).polling_usd;
+        if figure == Figure::Cost && self.iter().any(|other| other.measured.bill.is_none()) {
+            value = run.measured.cost.usd_per_month() + run.cost.polling_usd;
         }
         if value > 0.0 {
             Ok(value)
@@ -116,18 +116,18 @@ pub(super) fn geometric_mean(values: &[f64]) -> f64 {
 }
 
 /// The largest uncertainty of the hosts' clocks in any of these runs, in seconds.
-fn max_clock_uncertainty(runs: &[&StepReport]) -> f64 {
+fn max_clock_uncertainty(runs: &[&Run]) -> f64 {
     runs.iter()
-        .filter_map(|run| run.uncertainty_seconds())
+        .filter_map(|run| run.measured.uncertainty_seconds())
         .fold(0.0, f64::max)
 }
 
-pub(super) fn count_sustained(runs: &[&StepReport]) -> usize {
+pub(super) fn count_sustained(runs: &[&Run]) -> usize {
     runs.iter()
-        .filter(|run| run.verdict.outcome == Outcome::Sustained)
+        .filter(|run| run.outcome() == Outcome::Sustained)
         .count()
 }
 
-pub(super) fn all_sustained(runs: &[&StepReport]) -> bool {
+pub(super) fn all_sustained(runs: &[&Run]) -> bool {
     count_sustained(runs) == runs.len()
 }

@@ -1,7 +1,6 @@
 //! Tests what all gates promise, on seeded results. With `--nocapture`, the tests print the error
 //! rates that BENCHMARKS.md quotes.
 
-use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use rand::rngs::SmallRng;
@@ -9,26 +8,20 @@ use rand::{Rng, SeedableRng};
 use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
-use crate::analysis::judge::assessment::{Assessment, failed_assertions};
-use crate::analysis::results::run_result::RunResult;
-use crate::fixtures::{costing, paused, uncertain_fleet};
-use crate::model::cost::bill::Bill;
-use crate::model::fleet::FleetReport;
-use crate::model::result::Outcome;
-use crate::model::tests::info_of;
-use crate::output::findings::render_comparison;
-use crate::system::machine::MachineLoad;
+use crate::base::system::machine::MachineLoad;
+use crate::fixtures::{costing, judged, paused, uncertain_fleet};
+use crate::judge::run::Run;
+use crate::report::findings::render_comparison;
+use crate::results::cost::bill::Bill;
+use crate::results::fleet::FleetReport;
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::tests::info_of;
 
 /// A sustained rate in which every message takes 250 ms.
-static USUAL: LazyLock<RunResult> = LazyLock::new(|| {
+static USUAL: LazyLock<Run> = LazyLock::new(|| {
     let mut result = costing(100.0);
     result.producer.achieved_rate = Some(1_000.0);
-    RunResult {
-        info: info_of(""),
-        result,
-        missing: Default::default(),
-        file: PathBuf::new(),
-    }
+    Run::just_measured(&info_of(""), result)
 });
 
 /// Makes the latencies, the achieved rate and the cost worse by `factor`.
@@ -52,8 +45,8 @@ fn set(runs: usize, rates: u32, mut factor: impl FnMut(usize) -> f64) -> RunSet 
         let mut results = Vec::new();
         for rate in 1..=rates {
             let mut stored = USUAL.clone();
-            stored.result.rate = Rate::try_from(f64::from(rate)).unwrap();
-            slow_down(&mut stored.result, factor(run));
+            stored.measured.rate = Rate::try_from(f64::from(rate)).unwrap();
+            slow_down(&mut stored.measured, factor(run));
             results.push(stored);
         }
         set.runs.push(results);
@@ -65,7 +58,7 @@ fn set(runs: usize, rates: u32, mut factor: impl FnMut(usize) -> f64) -> RunSet 
 fn five_runs(rates: u32, factor: f64, outcome: Outcome) -> RunSet {
     let mut set = set(5, rates, |run| factor * (1.0 + 0.01 * run as f64));
     for rate in set.runs.iter_mut().flatten() {
-        rate.result.verdict.outcome = outcome;
+        rate.measured.verdict.outcome = outcome;
     }
     set
 }
@@ -124,7 +117,7 @@ fn one_very_slow_run_hides_nothing_however_many_rates_there_are() {
         let before = five_runs(rates, 1.0, Outcome::Sustained);
         let mut after = before.clone();
         for (run, factor) in after.runs.iter_mut().zip([1.5, 1.5, 1.5, 1.5, 30.0]) {
-            slow_down(&mut run[0].result, factor);
+            slow_down(&mut run[0].measured, factor);
         }
 
         let comparison = compared(&before, &after, "p99>10%");
@@ -140,7 +133,7 @@ fn a_store_that_falls_behind_passes_no_limit_of_the_cost_and_that_of_achieved_wi
         [Outcome::Sustained, Outcome::Degrading].map(|outcome| five_runs(1, 1.0, outcome));
     assert!(fails(&before, &after, "cost>10%"));
 
-    after.runs[0][0].result.verdict.outcome = Outcome::Sustained;
+    after.runs[0][0].measured.verdict.outcome = Outcome::Sustained;
     let comparison = compared(&before, &after, "achieved>10%");
     assert!(comparison.failures.is_empty());
     assert!(comparison.notes.concat().contains("counts what was sent"));
@@ -208,7 +201,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
                 factor * (1.0 + random.random_range(0.0..scatter))
             })
         });
-        before.runs[0][0].result.fleet = random.random_bool(0.3).then(|| FleetReport {
+        before.runs[0][0].measured.fleet = random.random_bool(0.3).then(|| FleetReport {
             hosts: Vec::new(),
             requests: Default::default(),
             uncertainty_us: 10_000,
@@ -219,20 +212,17 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
         // Check both the exit condition of a bench, and the condition that `capacity` and `tune`
         // use.
         let of_objective = |step: &StepReport| {
-            let objectives = assertions.map(|text| [text.parse().unwrap()]);
-            objectives
-                .map(|one| {
-                    [
-                        !failed_assertions(&one, std::slice::from_ref(step)).is_empty(),
-                        !Assessment::new(&one, step).passes(),
-                    ]
+            assertions
+                .map(|assertion| {
+                    let run = judged(step, &[assertion]);
+                    [!run.failures().is_empty(), !run.assessment.passes()]
                 })
                 .concat()
         };
         let gates = |after: &RunSet| {
             [
                 &of_compare(after)[..],
-                &of_objective(&after.runs[run][0].result),
+                &of_objective(&after.runs[run][0].measured),
             ]
             .concat()
         };
@@ -249,7 +239,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
         }
         assert_eq!(of_compare(&incomplete), [true; 6], "seed {seed}");
 
-        worsen(&mut after.runs[run][0].result, random);
+        worsen(&mut after.runs[run][0].measured, random);
         let turned = earlier
             .iter()
             .zip(gates(&after))
@@ -347,12 +337,7 @@ fn runs_are_compared_by_the_costs_that_all_of_them_have() {
             bill,
             ..costing(100.0)
         };
-        let rate = RunResult {
-            info: info_of(""),
-            result,
-            missing: Default::default(),
-            file: PathBuf::new(),
-        };
+        let rate = Run::just_measured(&info_of(""), result);
         RunSet {
             runs: vec![vec![rate]],
             ..RunSet::default()
@@ -383,7 +368,7 @@ fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
     let before = five_runs(15, 1.0, Outcome::Sustained);
     let mut after = five_runs(15, 1.0, Outcome::Sustained);
     for run in &mut after.runs {
-        run[14].result.verdict.outcome = Outcome::Degrading;
+        run[14].measured.verdict.outcome = Outcome::Degrading;
     }
 
     assert!(fails(&before, &after, "p99>10%"));
@@ -392,19 +377,18 @@ fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
 
 #[test]
 fn a_store_that_fell_behind_passes_no_limit_on_its_cost() {
-    let limit = ["cost<1000".parse().unwrap()];
-    let mut steps = [USUAL.result.clone()];
-    assert!(failed_assertions(&limit, &steps).is_empty());
+    let mut step = USUAL.measured.clone();
+    assert!(judged(&step, &["cost<1000"]).failures().is_empty());
 
-    steps[0].verdict.outcome = Outcome::Degrading;
-    assert_eq!(failed_assertions(&limit, &steps).len(), 1);
+    step.verdict.outcome = Outcome::Degrading;
+    assert_eq!(judged(&step, &["cost<1000"]).failures().len(), 1);
 }
 
 #[test]
 fn a_comparison_names_the_set_whose_machine_was_overloaded() {
     let before = five_runs(1, 1.0, Outcome::Sustained);
     let mut after = five_runs(1, 1.0, Outcome::Sustained);
-    after.runs[2][0].result.machine_load = Some(MachineLoad {
+    after.runs[2][0].measured.machine_load = Some(MachineLoad {
         busy_share: 1.0,
         others_share: 0.9,
     });
@@ -422,8 +406,8 @@ fn a_comparison_names_the_set_whose_machine_was_overloaded() {
 fn runs_of_a_fleet(factor: f64) -> RunSet {
     let mut set = five_runs(2, factor, Outcome::Sustained);
     for run in &mut set.runs {
-        run[0].result.fleet = Some(uncertain_fleet(25));
-        run[1].result.fleet = Some(uncertain_fleet(50));
+        run[0].measured.fleet = Some(uncertain_fleet(25));
+        run[1].measured.fleet = Some(uncertain_fleet(50));
     }
     set
 }

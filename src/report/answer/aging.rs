@@ -3,10 +3,11 @@
 
 use super::findings::Findings;
 use super::wording::sentence;
-use crate::analysis::judge::sweep::Sweep;
-use crate::model::amounts::latency;
-use crate::model::result::StepReport;
-use crate::model::units::grouped;
+use crate::base::amounts::latency;
+use crate::base::measure::Aging;
+use crate::base::units::grouped;
+use crate::judge::sweep::Sweep;
+use crate::results::result::StepReport;
 
 const ADVICE: &str = "A longer log may be slower; measure one with --preload-versions.";
 const ON_COST: &str = "The cost of deltalake is that of this run's pace.";
@@ -21,8 +22,11 @@ impl<'a> AgingRun<'a> {
     fn all_in(sweeps: &'a [Sweep]) -> Vec<Self> {
         let mut runs = Vec::new();
         for sweep in sweeps {
-            for step in sweep.steps().filter(|step| step.client.ages()) {
-                runs.push(Self { sweep, step });
+            for run in sweep.runs().filter(|run| run.measured.client.ages()) {
+                runs.push(Self {
+                    sweep,
+                    step: &run.measured,
+                });
             }
         }
         runs
@@ -31,12 +35,15 @@ impl<'a> AgingRun<'a> {
     /// A key that is highest for the run that slowed most. A run that can't tell comes last.
     fn rank(&self) -> impl Ord + use<> {
         let aging = self.step.aging.as_ref();
+        let aging = aging.filter(|aging| !aging.has_slowed_with_store());
         aging.map(|aging| (aging.has_slowed(), (aging.slowdown() * 1e3) as u64))
     }
 
     /// The rate, with the sweep's name if the client alone doesn't identify the sweep.
     fn name(&self, sweeps: &[Sweep]) -> String {
-        let aging_sweeps = sweeps.iter().filter(|sweep| sweep.first().client.ages());
+        let aging_sweeps = sweeps
+            .iter()
+            .filter(|sweep| sweep.first().measured.client.ages());
         if aging_sweeps.count() == 1 {
             return format!("{}/s", self.step.rate.grouped());
         }
@@ -53,7 +60,7 @@ impl Findings {
         };
 
         self.aging = aging_paragraph(sweeps);
-        if first.sweep.context.shows_dollars()
+        if first.sweep.first().shows_dollars
             && let Some(paragraph) = &mut self.aging
         {
             *paragraph += &format!(" {ON_COST}");
@@ -67,8 +74,9 @@ impl Findings {
             }
         }
         self.details.add(
-            "the producer loads its table anew after each checkpoint; a program that never does \
-             so slows down much sooner",
+            "the producer writes checkpoints and loads its table anew in the background; a program \
+             that leaves checkpoints to its commits has a higher p99, and one that never loads \
+             its table anew slows down much sooner",
         );
         self.details.add(format!(
             "the latencies of {} and their confidence intervals hold only for a log of this \
@@ -85,6 +93,10 @@ pub(super) fn aging_paragraph(sweeps: &[Sweep]) -> Option<String> {
     let mut clause = aging_clause(worst.step);
     if runs.len() > 1 {
         clause = format!("at {}, {clause}", worst.name(sweeps));
+    }
+    let aging = worst.step.aging.as_ref();
+    if aging.is_some_and(Aging::has_slowed_with_store) {
+        return Some(sentence(&clause));
     }
     Some(format!("{} {ADVICE}", sentence(&clause)))
 }
@@ -103,17 +115,24 @@ pub(crate) fn aging_clause(step: &StepReport) -> String {
         return clause;
     };
 
+    let early = latency(aging.early.commit_time.p50_us as f64 / 1e6);
+    let late = latency(aging.late.commit_time.p50_us as f64 / 1e6);
+    if aging.has_slowed_with_store() {
+        return format!(
+            "the median commit of {client} slowed from {early} to {late} during the run, but the \
+             store's answers to PUTs slowed too, so the run doesn't show why"
+        );
+    }
+
     let change = if aging.has_slowed() {
         format!("became {:.1} times as slow", aging.slowdown())
     } else {
         "didn't clearly slow".to_owned()
     };
     format!(
-        "the commits of {client} {change} during the run: the median took {} with a log of about \
-         {} versions, and {} with about {}",
-        latency(aging.early.commit_time.p50_us as f64 / 1e6),
+        "the commits of {client} {change} during the run: the median took {early} with a log of \
+         about {} versions, and {late} with about {}",
         grouped(aging.early.versions),
-        latency(aging.late.commit_time.p50_us as f64 / 1e6),
         grouped(aging.late.versions),
     )
 }

@@ -3,12 +3,12 @@
 
 use std::fmt;
 
-use crate::measure::{Stage, StageSummary};
-use crate::model::client::Client;
-use crate::model::result::StepReport;
+use crate::base::measure::{Stage, StageSummary};
+use crate::results::result::StepReport;
+use crate::spec::client::Client;
 
-use crate::analysis::judge::floor::{overlapped_us, waiting_us};
-use crate::model::amounts::latency;
+use crate::base::amounts::latency;
+use crate::judge::floor::{overlapped_us, waiting_us};
 
 /// A latency counts as far above its floor if it exceeds an idle store's latency both by this
 /// factor and by `MIN_EXCESS_US`. The idle latency is the wait for the commit interval plus the
@@ -210,7 +210,7 @@ fn cause(stage: Stage) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::{Latencies, Waterfall};
+    use crate::base::measure::{Latencies, Waterfall};
 
     /// The causes of a rate's latency, as text. Each entry of `messages` has the milliseconds in
     /// the stages `sealed` and `discovered`, and the number of messages with those times.

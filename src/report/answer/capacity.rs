@@ -5,48 +5,44 @@ use super::caveat::Caveat;
 use super::explain::Focus;
 use super::findings::Findings;
 use super::wording::is_or_may_be;
-use crate::analysis::judge::assessment::Decision;
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::search::Found;
-use crate::analysis::judge::sweep::Sweep;
-use crate::model::result::StepReport;
+use crate::judge::assessment::Decision;
+use crate::judge::run::Run;
+use crate::judge::search::Found;
+use crate::judge::sweep::Sweep;
 
 impl Body {
     /// Names the rate that a search has found, and says how certain that result is.
     pub(super) fn of_capacity(focus: &Focus, found: Found) -> Self {
         let Focus {
             sweep,
-            shown: step,
+            shown: run,
             failed,
         } = *focus;
-        let context = &sweep.context;
-        let lower_bound_reason = why_capacity_may_be_higher(found, failed, context);
+        let lower_bound_reason = why_capacity_may_be_higher(found, failed);
 
         let mut verdict = format!(
             "the capacity of {} {} {}",
-            context.name(step),
-            is_or_may_be(context.assess(step).decision()),
-            capacity_in_words(found, failed, context)
+            run.name(),
+            is_or_may_be(run.assessment.decision()),
+            capacity_in_words(found, failed)
         );
-        if let Some(objective) = context.objective_name(step) {
+        if let Some(objective) = run.objective_name() {
             verdict += &format!(" with {objective}");
         }
 
         // The lower rates were only steps of the search, so the findings leave them out.
         let mut upper_rates = sweep.clone();
-        upper_rates
-            .rates
-            .retain(|other| other.result.rate >= step.rate);
+        upper_rates.rates.retain(|other| other.rate() >= run.rate());
         let focus = Focus {
             sweep: &upper_rates,
-            shown: step,
+            shown: run,
             failed,
         };
         let mut body = Self::of_rate(&focus, verdict);
 
         let findings = &mut body.findings;
         if found.is_confirmed {
-            let seconds = step.producer.sending_seconds;
+            let seconds = run.measured.producer.sending_seconds;
             findings.details.add(format!(
                 "this rate has passed a longer run of {seconds:.0} s"
             ));
@@ -83,10 +79,10 @@ pub(super) fn capacities_clause(sweeps: &[Sweep]) -> Option<String> {
     let mut capacities = Vec::new();
     for sweep in sweeps {
         let found = sweep.capacity?;
-        let failed = found.missed.and_then(|rate| sweep.step(rate));
-        let capacity = capacity_in_words(found, failed, &sweep.context);
+        let failed = found.missed.and_then(|rate| sweep.run_at(rate));
+        let capacity = capacity_in_words(found, failed);
         let mut phrase = format!("{capacity} for “{}”", sweep.full_name());
-        if sweep.context.assess(sweep.step(found.rate)?).decision() == Decision::Undecided {
+        if sweep.run_at(found.rate)?.assessment.decision() == Decision::Undecided {
             phrase += " (undecided)";
         }
         capacities.push((found.rate, phrase));
@@ -101,9 +97,9 @@ pub(super) fn capacities_clause(sweeps: &[Sweep]) -> Option<String> {
 }
 
 /// The rate that a search has found: `at least 2,000 messages/s`.
-fn capacity_in_words(found: Found, failed: Option<&StepReport>, context: &RunContext) -> String {
+fn capacity_in_words(found: Found, failed: Option<&Run>) -> String {
     let rate = found.rate.grouped();
-    match why_capacity_may_be_higher(found, failed, context) {
+    match why_capacity_may_be_higher(found, failed) {
         Some(_) => format!("at least {rate} messages/s"),
         None => format!("{rate} messages/s"),
     }
@@ -111,23 +107,19 @@ fn capacity_in_words(found: Found, failed: Option<&StepReport>, context: &RunCon
 
 /// Explains why the rate that was found is only a lower bound of the capacity; otherwise returns
 /// `None`. `failed` is the first failing rate above the rate that was found.
-fn why_capacity_may_be_higher(
-    found: Found,
-    failed: Option<&StepReport>,
-    context: &RunContext,
-) -> Option<&'static str> {
+fn why_capacity_may_be_higher(found: Found, failed: Option<&Run>) -> Option<&'static str> {
     if !found.is_confirmed && found.at_least.is_none() {
         // The search ended while it was stepping down, so the rate may even be too high.
         return None;
     }
     if let Some(failed) = failed {
-        if context.assess(failed).is_kafka_limited() {
+        if failed.assessment.is_kafka_limited() {
             return Some("beyond it, a quota or s3mq's client may be the limit");
         }
-        if context.assess(failed).has_slow_handlers() {
+        if failed.assessment.has_slow_handlers() {
             return Some("beyond it, the consumers' handlers are too slow");
         }
-        if context.assess(failed).is_held_back() {
+        if failed.assessment.is_held_back() {
             return Some("beyond it, the measuring machine may be the limit");
         }
     }

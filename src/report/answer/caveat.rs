@@ -6,11 +6,11 @@ use strum::EnumDiscriminants;
 
 use super::finding_list::{Entry, FindingList};
 use super::short_run::ShortRun;
-use crate::analysis::judge::search::AtLeast;
+use crate::base::amounts::{dollars, dollars_between, latency};
 use crate::cost::BillRange;
-use crate::model::amounts::{dollars, dollars_between, latency};
-use crate::model::hosts::HostNames;
-use crate::model::result::FewerCommits;
+use crate::judge::search::AtLeast;
+use crate::results::hosts::HostNames;
+use crate::results::result::FewerCommits;
 
 /// The short answer gives the evidence for its caveats only if it has at most this many.
 const MAX_EXPLAINED: usize = 2;

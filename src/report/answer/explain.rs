@@ -8,20 +8,21 @@ use super::client_limits::client_caveats;
 use super::finding_list::Subject;
 use super::findings::Findings;
 use super::short_run::ShortRun;
-use crate::analysis::answer::blame::{Blame, blame};
-use crate::analysis::answer::notes::{blocked_deliveries, obstacles};
-use crate::analysis::judge::assessment::{Decision, Doubt};
-use crate::analysis::judge::contest::Contest;
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::sweep::Sweep;
-use crate::cost::{CostDoubt, MonthlyCost, PricedTraffic};
-use crate::model::amounts::latency;
-use crate::model::cause::Cause;
-use crate::model::events::SubscriptionSummary;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::store::StoreKind;
-use crate::model::units::grouped;
-use crate::system::machine::MachineLoad;
+use crate::base::amounts::latency;
+use crate::base::system::machine::MachineLoad;
+use crate::base::units::grouped;
+use crate::cost::{CostDoubt, PricedTraffic};
+use crate::judge::assessment::{Decision, Doubt};
+use crate::judge::contest::Contest;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::report::answer::blame::{Blame, blame};
+use crate::report::answer::notes::{blocked_deliveries, obstacles};
+use crate::results::cause::Cause;
+use crate::results::events::SubscriptionSummary;
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::info::RunInfo;
+use crate::spec::store::StoreKind;
 
 /// A store may be far away if a round trip to it takes longer than this while it is idle. S3 takes
 /// about 30 ms within its region.
@@ -36,9 +37,9 @@ const MORE_HANDLERS: &str = "try more --receivers, with --subscription-type shar
 pub(super) struct Focus<'a> {
     pub(super) sweep: &'a Sweep,
     /// The rate whose figures the answer shows.
-    pub(super) shown: &'a StepReport,
+    pub(super) shown: &'a Run,
     /// The rate whose failure the answer explains. It may be the same as `shown`.
-    pub(super) failed: Option<&'a StepReport>,
+    pub(super) failed: Option<&'a Run>,
 }
 
 /// Whether the result at one message rate determines the answer's verdict.
@@ -50,7 +51,7 @@ pub(super) enum Relevance {
 
 impl<'a> Focus<'a> {
     /// Shows one rate of a sweep, and explains the sweep's first failure.
-    pub(super) fn on(sweep: &'a Sweep, shown: &'a StepReport) -> Self {
+    pub(super) fn on(sweep: &'a Sweep, shown: &'a Run) -> Self {
         Self {
             sweep,
             shown,
@@ -61,7 +62,7 @@ impl<'a> Focus<'a> {
     /// Adds only the reasons to distrust the shown rate.
     pub(super) fn add_caveats(&self, findings: &mut Findings, relevance: Relevance) {
         let subject = self.subject(self.shown);
-        findings.add_doubts(&subject, self.shown, &self.sweep.context, relevance);
+        findings.add_doubts(&subject, self.shown, relevance);
         self.add_limits(findings, self.shown);
     }
 
@@ -76,7 +77,7 @@ impl<'a> Focus<'a> {
         self.add_doubts(findings, other_rates);
 
         if let Some(failed) = self.failed {
-            if failed.rate != self.shown.rate {
+            if failed.rate() != self.shown.rate() {
                 self.add_limits(findings, failed);
             }
             self.explain_failure(findings, failed);
@@ -84,24 +85,22 @@ impl<'a> Focus<'a> {
         self.add_limits(findings, self.shown);
 
         self.add_conditions(findings);
-        findings.explain_cost(self.sweep.label(), self.shown, &self.sweep.context);
+        findings.explain_cost(self.sweep.label(), self.shown);
         self.add_costly_checkpoints(findings);
     }
 
     /// Names the checkpoints at the highest rate at which they are a large part of the bill.
     fn add_costly_checkpoints(&self, findings: &mut Findings) {
-        let context = &self.sweep.context;
         for run in self.sweep.rates.iter().rev() {
-            let step = &run.result;
-            if step.verdict.outcome != Outcome::Sustained || step.bill.is_none() {
+            if run.outcome() != Outcome::Sustained || run.measured.bill.is_none() {
                 continue;
             }
-            let priced = PricedTraffic::of_run(&context.deployment, step);
+            let priced = PricedTraffic::of_run(&run.deployment, &run.measured);
             let Some(costly) = priced.costly_checkpoints() else {
                 continue;
             };
-            let subject = self.subject(step);
-            if context.shows_dollars() {
+            let subject = self.subject(run);
+            if run.shows_dollars {
                 findings.conditions.add_about(subject, costly.to_string());
             } else {
                 findings
@@ -112,19 +111,21 @@ impl<'a> Focus<'a> {
         }
     }
 
-    /// The subject of a finding about `step`. It names the rate, unless that is the shown rate.
-    fn subject(&self, step: &StepReport) -> Subject {
+    /// The subject of a finding about `run`. It names the rate, unless that is the shown rate.
+    fn subject(&self, run: &Run) -> Subject {
         let subject = Subject::from(self.sweep.label());
-        if step.rate == self.shown.rate {
+        if run.rate() == self.shown.rate() {
             subject
         } else {
-            subject.at(step.rate)
+            subject.at(run.rate())
         }
     }
 
-    fn relevance(&self, step: &StepReport, other_rates: Relevance) -> Relevance {
-        let is_failed_rate = self.failed.is_some_and(|failed| failed.rate == step.rate);
-        if step.rate == self.shown.rate || is_failed_rate {
+    fn relevance(&self, run: &Run, other_rates: Relevance) -> Relevance {
+        let is_failed_rate = self
+            .failed
+            .is_some_and(|failed| failed.rate() == run.rate());
+        if run.rate() == self.shown.rate() || is_failed_rate {
             Relevance::Deciding
         } else {
             other_rates
@@ -133,63 +134,58 @@ impl<'a> Focus<'a> {
 
     /// Adds warnings about short or uneven runs, for every message rate that was measured.
     fn add_doubts(&self, findings: &mut Findings, other_rates: Relevance) {
-        let context = &self.sweep.context;
-
-        for step in self.sweep.steps() {
-            let subject = self.subject(step);
-            let relevance = self.relevance(step, other_rates);
-            findings.add_doubts(&subject, step, context, relevance);
+        for run in self.sweep.runs() {
+            let subject = self.subject(run);
+            let relevance = self.relevance(run, other_rates);
+            findings.add_doubts(&subject, run, relevance);
         }
     }
 
     /// Adds findings about bottlenecks that may have reduced the run's throughput or delayed it.
-    fn add_limits(&self, findings: &mut Findings, step: &StepReport) {
-        let context = &self.sweep.context;
-        let subject = self.subject(step);
+    fn add_limits(&self, findings: &mut Findings, run: &Run) {
+        let subject = self.subject(run);
 
-        for caveat in client_caveats(step, context) {
+        for caveat in client_caveats(run) {
             findings.caveats.add_about(subject.clone(), caveat);
         }
-        for obstacle in obstacles(step) {
+        for obstacle in obstacles(&run.measured) {
             findings.delays.add_about(subject.clone(), obstacle);
         }
     }
 
     /// Adds why a rate fails, and whether a higher rate passes nevertheless.
-    fn explain_failure(&self, findings: &mut Findings, failed: &StepReport) {
-        let context = &self.sweep.context;
-
+    fn explain_failure(&self, findings: &mut Findings, failed: &Run) {
         // If the shown rate is sustained but misses a limit, the verdict already names that limit.
         let is_explained_by_verdict =
-            failed.rate == self.shown.rate && failed.verdict.outcome == Outcome::Sustained;
+            failed.rate() == self.shown.rate() && failed.outcome() == Outcome::Sustained;
         if !is_explained_by_verdict {
             let subject = self.subject(failed);
-            let mut reason = failure_reason(failed, context);
-            if context.assess(failed).has_slow_handlers() && !has_redeliveries(failed) {
+            let mut reason = failure_reason(failed);
+            if failed.assessment.has_slow_handlers() && !has_redeliveries(&failed.measured) {
                 reason += &format!("; {MORE_HANDLERS}");
             }
             findings.reasons.add_about(subject, reason);
         }
-        if failed.verdict.outcome != Outcome::Sustained {
-            for note in blocked_deliveries(failed) {
+        if failed.outcome() != Outcome::Sustained {
+            for note in blocked_deliveries(&failed.measured) {
                 findings.delays.add_about(self.subject(failed), note);
             }
         }
 
         let higher_pass = self
             .sweep
-            .steps()
-            .find(|step| step.rate > failed.rate && context.assess(step).passes());
-        if let Some(step) = higher_pass {
-            let hint = format!("a higher rate, {}/s, passes", step.rate.grouped());
+            .runs()
+            .find(|run| run.rate() > failed.rate() && run.assessment.passes());
+        if let Some(run) = higher_pass {
+            let hint = format!("a higher rate, {}/s, passes", run.rate().grouped());
             findings.hints.add_about(self.sweep.label(), hint);
         }
     }
 
     /// Adds the ways in which the run differs from production.
     fn add_conditions(&self, findings: &mut Findings) {
-        let mut conditions = store_conditions(&self.sweep.context);
-        if ended_within_first_interval(self.shown, &self.sweep.context) {
+        let mut conditions = store_conditions(self.sweep.info());
+        if ended_within_first_interval(self.shown) {
             conditions.push(SHORTER_THAN_INTERVAL);
         }
         for condition in conditions {
@@ -200,15 +196,14 @@ impl<'a> Focus<'a> {
     /// Adds the causes of the shown rate's latency. A cause appears only in the report, and not in
     /// the short answer, if the objective is met or if an overloaded machine may explain the delay.
     pub(super) fn explain_latency(&self, findings: &mut Findings) {
-        let step = self.shown;
-        let context = &self.sweep.context;
+        let run = self.shown;
         let mut subject = Subject::from(self.sweep.label());
         if self.sweep.rates.len() > 1 {
-            subject = subject.at(step.rate);
+            subject = subject.at(run.rate());
         }
-        let meets_objective = context.assess(step).passes() && !context.limits(step).is_empty();
+        let meets_objective = run.assessment.passes() && !run.limits().is_empty();
 
-        if let Some(note) = distant_store_note(step) {
+        if let Some(note) = distant_store_note(&run.measured) {
             if meets_objective {
                 findings.details.add_about(subject.clone(), note);
             } else {
@@ -219,19 +214,19 @@ impl<'a> Focus<'a> {
         // A shorter commit interval isn't suggested if the objective is met, because the only
         // advice in that case is how to save money. It wouldn't help if files are full earlier,
         // or if producers race for the same versions, since they would then race more often.
-        let run = &self.sweep.info().settings;
-        let has_races = run.producers > run.tables && !run.has_group_commit;
+        let spec = &self.sweep.info().spec;
+        let has_races = spec.workload.producers > spec.workload.tables && !spec.has_group_commit();
         let may_shorten = !meets_objective
             && !has_races
-            && self.sweep.info().full_file_ms(step.rate).is_none()
-            && !has_redeliveries(step)
-            && can_afford_shorter_interval(step, context)
-            && self
-                .failed
-                .is_none_or(|failed| can_afford_shorter_interval(failed, context));
-        let interval_us = context.interval_ms.unwrap_or(0) as f64 * 1e3;
-        let is_overloaded = step.has_host_with(MachineLoad::is_overloaded_by_others);
-        for cause in blame(step, interval_us, may_shorten) {
+            && self.sweep.info().full_file_ms(run.rate()).is_none()
+            && !has_redeliveries(&run.measured)
+            && can_afford_shorter_interval(run)
+            && self.failed.is_none_or(can_afford_shorter_interval);
+        let interval_us = run.info.spec.commit_interval().ms().unwrap_or(0) as f64 * 1e3;
+        let is_overloaded = run
+            .measured
+            .has_host_with(MachineLoad::is_overloaded_by_others);
+        for cause in blame(&run.measured, interval_us, may_shorten) {
             // Overload can't explain the wait for the commit interval, which is the same on any
             // machine.
             let may_be_overload = is_overloaded && !matches!(cause, Blame::Interval(_));
@@ -260,14 +255,14 @@ impl Findings {
         }
         for &index in &contest.undecided_rivals {
             let rival = &sweeps[index];
-            let advantage = if rival.first().client.ages() {
+            let advantage = if rival.first().measured.client.ages() {
                 "longer"
             } else {
                 "cheaper"
             };
             let mut reason = format!("{} is {advantage}, and may meet the objective", name(index));
-            if let Some(step) = rival.step(contest.rate)
-                && !rival.context.assess(step).is_left_open_by_clocks()
+            if let Some(run) = rival.run_at(contest.rate)
+                && !run.assessment.is_left_open_by_clocks()
             {
                 reason += " in a longer run";
             }
@@ -277,22 +272,16 @@ impl Findings {
 
     /// Adds the doubts that come from a short or uneven run. If a better run wouldn't change the
     /// answer, the doubts appear only in the report, and without advice.
-    pub(super) fn add_doubts(
-        &mut self,
-        subject: &Subject,
-        step: &StepReport,
-        context: &RunContext,
-        relevance: Relevance,
-    ) {
-        let assessment = context.assess(step);
+    pub(super) fn add_doubts(&mut self, subject: &Subject, run: &Run, relevance: Relevance) {
+        let assessment = &run.assessment;
         let is_undecided = assessment.decision() == Decision::Undecided;
-        let is_relied_on = step.tentative
+        let is_relied_on = run.measured.tentative
             || assessment.passes()
             || assessment.doubts.iter().any(Doubt::is_about_cost);
         let mut may_change_answer =
             is_undecided || (relevance == Relevance::Deciding && is_relied_on);
         if assessment.is_left_open_by_clocks()
-            && let Some(seconds) = step.uncertainty_seconds()
+            && let Some(seconds) = run.measured.uncertainty_seconds()
         {
             self.caveats
                 .add_about(subject.clone(), Caveat::Clocks { seconds });
@@ -300,17 +289,17 @@ impl Findings {
         }
 
         let mut caveats = Vec::new();
-        caveats.extend(ShortRun::new(step, context).map(Caveat::ShortRun));
-        for doubt in MonthlyCost::of_run(step).doubts {
+        caveats.extend(ShortRun::new(run).map(Caveat::ShortRun));
+        for &doubt in &run.cost.doubts {
             match doubt {
                 // The missing commits explain the unevenness.
-                CostDoubt::Uneven(_) if step.fewer_commits.is_some() && context.shows_dollars() => {
-                }
-                CostDoubt::Uneven(bills) if context.shows_dollars() => {
+                CostDoubt::Uneven(_)
+                    if run.measured.fewer_commits.is_some() && run.shows_dollars => {}
+                CostDoubt::Uneven(bills) if run.shows_dollars => {
                     caveats.push(Caveat::UnevenCost(bills))
                 }
                 CostDoubt::Uneven(_) => caveats.push(Caveat::UnevenRequests),
-                CostDoubt::FewerCommits(fewer) if context.shows_dollars() => {
+                CostDoubt::FewerCommits(fewer) if run.shows_dollars => {
                     caveats.push(Caveat::FewerCommits(Some(fewer)));
                 }
                 CostDoubt::FewerCommits(_) => caveats.push(Caveat::StretchedInterval),
@@ -330,14 +319,15 @@ impl Findings {
 }
 
 /// The reasons why the figures don't describe a real, healthy store.
-pub(super) fn store_conditions(context: &RunContext) -> Vec<&'static str> {
+pub(super) fn store_conditions(info: &RunInfo) -> Vec<&'static str> {
+    let store = info.environment.store_traits;
     let mut conditions = Vec::new();
-    if context.store.is_modelled {
+    if store.is_modelled {
         conditions.push("this is a simulation with modelled times");
-    } else if context.store.kind == StoreKind::Embedded {
+    } else if store.kind == StoreKind::Embedded {
         conditions.push("this is a test server, not S3 or MinIO");
     }
-    if context.store.has_faults {
+    if store.has_faults {
         conditions.push("faults were injected");
     }
     conditions
@@ -345,18 +335,18 @@ pub(super) fn store_conditions(context: &RunContext) -> Vec<&'static str> {
 
 /// Whether a run on a store was shorter than its commit interval. A producer commits when it ends,
 /// so no message of such a run waits for a whole interval.
-pub(super) fn ended_within_first_interval(step: &StepReport, context: &RunContext) -> bool {
-    let Some(interval_ms) = context.interval_ms else {
+pub(super) fn ended_within_first_interval(run: &Run) -> bool {
+    let Some(interval_ms) = run.info.spec.commit_interval().ms() else {
         return false;
     };
-    let is_shorter = step.producer.sending_seconds < interval_ms as f64 / 1e3;
-    is_shorter && step.has_store() && step.producer.files > 0
+    let is_shorter = run.measured.producer.sending_seconds < interval_ms as f64 / 1e3;
+    is_shorter && run.measured.has_store() && run.measured.producer.files > 0
 }
 
 /// Whether a shorter commit interval is safe to recommend after this run. A shorter interval costs
 /// more, and adds to the load of a store that may be behind already.
-fn can_afford_shorter_interval(step: &StepReport, context: &RunContext) -> bool {
-    step.verdict.outcome == Outcome::Sustained && !context.assess(step).is_too_expensive()
+fn can_afford_shorter_interval(run: &Run) -> bool {
+    run.outcome() == Outcome::Sustained && !run.assessment.is_too_expensive()
 }
 
 /// Whether messages were delivered again. Such a run gets no advice on its latency, because a
@@ -404,28 +394,32 @@ fn distant_store_note(step: &StepReport) -> Option<String> {
 }
 
 /// Why a rate fails, as a clause.
-fn failure_reason(step: &StepReport, context: &RunContext) -> String {
-    let outcome = step.verdict.outcome;
+fn failure_reason(run: &Run) -> String {
+    let outcome = run.outcome();
     if outcome == Outcome::Sustained {
-        return context.assess(step).why_unmet().unwrap_or_default();
+        return run.assessment.why_unmet().unwrap_or_default();
     }
 
-    let has_known_cause = step.bandwidth_limit.is_some() || !step.lost_leases.is_empty();
+    let has_known_cause =
+        run.measured.bandwidth_limit.is_some() || !run.measured.lost_leases.is_empty();
     if outcome == Outcome::Collapsed && !has_known_cause {
-        let missing = grouped(step.to_receive().saturating_sub(step.consumer.received));
+        let missing = grouped(
+            run.measured
+                .to_receive()
+                .saturating_sub(run.measured.consumer.received),
+        );
         return format!("{missing} messages did not arrive within --drain-timeout-seconds");
     }
 
     // A busy machine makes transfers slow too, so their speed then explains nothing. Nor may a
     // faster line help consumers that have enough messages already.
-    let mut assessment = context.assess(step);
-    let has_other_limit = assessment.is_machine_limited() || has_waited_for_handling(step);
-    if has_other_limit && assessment.causes.len() > 1 {
-        assessment
-            .causes
-            .retain(|cause| !matches!(cause, Cause::Bandwidth { .. }));
+    let assessment = &run.assessment;
+    let mut causes = assessment.causes.clone();
+    let has_other_limit = assessment.is_machine_limited() || has_waited_for_handling(&run.measured);
+    if has_other_limit && causes.len() > 1 {
+        causes.retain(|cause| !matches!(cause, Cause::Bandwidth { .. }));
     }
-    match assessment.causes.first() {
+    match causes.first() {
         Some(cause) => cause.for_people(),
         None => "no reason is known".to_owned(),
     }

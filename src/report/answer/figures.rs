@@ -5,14 +5,14 @@ use std::fmt;
 use super::explain::Focus;
 use super::money::basis::{storage_in_words, storage_of_run};
 use super::money::clusters;
-use crate::analysis::answer::marks::{interval, marked_latency, marked_requests};
-use crate::analysis::judge::catch_up::CatchUp;
-use crate::analysis::judge::context::RunContext;
-use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic, counted_requests_usd, minimum_usd};
-use crate::model::amounts::{dollars, latency};
-use crate::model::figure::Figure;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::grouped;
+use crate::base::amounts::{dollars, latency};
+use crate::base::units::grouped;
+use crate::cost::{KafkaCost, Stored, Traffic, counted_requests_usd, minimum_usd};
+use crate::judge::catch_up::CatchUp;
+use crate::judge::run::Run;
+use crate::report::answer::marks::{interval, marked_latency, marked_requests};
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::figure::Figure;
 
 /// What a small object takes on MinIO with ext4: one block for its directory, and one for its file.
 const MIN_BYTES_ON_DISK: f64 = 8192.0;
@@ -35,32 +35,32 @@ impl KeyFigure {
     }
 
     /// The figures of a rate.
-    pub(super) fn of_rate(step: &StepReport, context: &RunContext) -> Vec<Self> {
+    pub(super) fn of_rate(run: &Run) -> Vec<Self> {
         let mut figures = Vec::new();
-        figures.extend(Self::latency(step, context));
-        for percentile in context.percentiles(step) {
+        figures.extend(Self::latency(run));
+        for percentile in run.percentiles() {
             if percentile != 99.0 {
-                figures.extend(Self::percentile(step, percentile));
+                figures.extend(Self::percentile(run, percentile));
             }
         }
-        figures.extend(Self::catch_up(step));
+        figures.extend(Self::catch_up(&run.measured));
 
         // A rate that isn't sustained has no steady state, and so no footprint or cost.
-        if step.verdict.outcome != Outcome::Sustained {
-            figures.push(Self::messages_received(step));
+        if run.outcome() != Outcome::Sustained {
+            figures.push(Self::messages_received(&run.measured));
             return figures;
         }
-        if !step.has_store() {
-            figures.extend(Self::kafka_cost(step, context));
+        if !run.measured.has_store() {
+            figures.extend(Self::kafka_cost(run));
             return figures;
         }
 
-        figures.push(Self::requests(step, context));
-        if let Some(stored) = Stored::predicted(step, &context.deployment) {
-            figures.push(Self::stored(stored, step, context));
+        figures.push(Self::requests(run));
+        if let Some(stored) = Stored::predicted(&run.measured, &run.deployment) {
+            figures.push(Self::stored(stored, run));
         }
 
-        figures.extend(Self::costs_beside_kafka(step, context));
+        figures.extend(Self::costs_beside_kafka(run));
         figures
     }
 
@@ -69,7 +69,7 @@ impl KeyFigure {
         let mut figures = Vec::new();
         for focus in focuses {
             let label = focus.sweep.label().unwrap_or_default();
-            for mut figure in Self::of_rate(focus.shown, &focus.sweep.context) {
+            for mut figure in Self::of_rate(focus.shown) {
                 figure.name = format!("{label}: {}", figure.name);
                 figures.push(figure);
             }
@@ -79,12 +79,12 @@ impl KeyFigure {
 
     /// The p99, or the maximum if there are too few messages. A collapsed rate has no such figure,
     /// because its slow messages never arrived.
-    fn latency(step: &StepReport, context: &RunContext) -> Option<Self> {
-        if step.verdict.outcome == Outcome::Collapsed {
+    fn latency(run: &Run) -> Option<Self> {
+        if run.outcome() == Outcome::Collapsed {
             return None;
         }
-        let summary = step.consumer.latency.as_ref()?;
-        let margin = clock_margin(step);
+        let summary = run.measured.consumer.latency.as_ref()?;
+        let margin = clock_margin(&run.measured);
 
         if summary.unsupported_percentiles.contains(&99) {
             let max = latency(summary.max_us as f64 / 1e6);
@@ -92,27 +92,31 @@ impl KeyFigure {
             return Some(Self::new("highest latency", max + &margin, note));
         }
 
-        let p50 = marked_latency(step, 50.0, summary.p50_us as f64 / 1e6);
-        let p99 = marked_latency(step, 99.0, summary.p99_us as f64 / 1e6);
+        let p50 = marked_latency(run, 50.0)?;
+        let p99 = marked_latency(run, 99.0)?;
         let mut note = String::new();
-        if let Some(interval) = confidence_interval(step, 99.0) {
+        if let Some(interval) = confidence_interval(&run.measured, 99.0) {
             note += &format!("95% CI: {interval}; ");
         }
-        if let Some(floor) = context.floor_seconds(step, 99.0) {
+        if let Some(floor) = run.floor_seconds(99.0) {
             note += &format!("best case about {}; ", latency(floor));
         }
         note += &format!("median {p50}");
-        if let Some(interval) = confidence_interval(step, 50.0) {
+        if let Some(interval) = confidence_interval(&run.measured, 50.0) {
             note += &format!(", {interval}");
         }
         Some(Self::new("p99 latency", p99 + &margin, note))
     }
 
     /// A percentile of the latency; `None` if its value or its confidence interval is unknown.
-    fn percentile(step: &StepReport, percentile: f64) -> Option<Self> {
-        let seconds = Figure::Percentile(percentile).value(step).ok()?;
-        let value = marked_latency(step, percentile, seconds);
-        let note = format!("95% CI: {}", confidence_interval(step, percentile)?);
+    fn percentile(run: &Run, percentile: f64) -> Option<Self> {
+        // A median or a p99 may have too few messages.
+        Figure::Percentile(percentile).value(&run.measured).ok()?;
+        let value = marked_latency(run, percentile)?;
+        let note = format!(
+            "95% CI: {}",
+            confidence_interval(&run.measured, percentile)?
+        );
         Some(Self::new(format!("p{percentile} latency"), value, note))
     }
 
@@ -131,32 +135,32 @@ impl KeyFigure {
 
     fn messages_received(step: &StepReport) -> Self {
         let expected = grouped(step.to_receive());
-        let lost = grouped(step.consumer.lost());
+        let lost = step.consumer.lost_in_words();
         let note = format!("of {expected}; {lost} lost");
         Self::new("messages received", grouped(step.consumer.received), note)
     }
 
-    fn requests(step: &StepReport, context: &RunContext) -> Self {
-        let load = context.deployment.measured_load(step);
+    fn requests(run: &Run) -> Self {
+        let load = run.deployment.measured_load(&run.measured);
         let note = format!(
             "{:.1} PUT, {:.1} GET, {:.1} LIST",
             load.puts, load.gets, load.lists
         );
-        Self::new("requests a second", marked_requests(step, context), note)
+        Self::new("requests a second", marked_requests(run), note)
     }
 
     /// The key figure for the bytes and objects that the store would hold in production.
-    fn stored(stored: Stored, step: &StepReport, context: &RunContext) -> Self {
-        let traffic = Traffic::billed(step, &context.deployment);
-        let checkpoints = context.deployment.checkpoints(&traffic);
+    fn stored(stored: Stored, run: &Run) -> Self {
+        let traffic = Traffic::billed(&run.measured, &run.deployment);
+        let checkpoints = run.deployment.checkpoints(&traffic);
         let mut note = format!(
             "{} objects, {}{}; includes {} of checkpoints",
             stored.count(),
-            Stored::retention_phrase(context.deployment.retention_seconds()),
-            context.on_average(step),
+            Stored::retention_phrase(run.deployment.retention_seconds()),
+            run.on_average(),
             checkpoints.size()
         );
-        if context.store.kind.may_be_self_hosted() {
+        if run.info.environment.store_traits.kind.may_be_self_hosted() {
             note += "; parity or replicas come on top";
             if stored.bytes < stored.objects * MIN_BYTES_ON_DISK {
                 let on_disk = Stored {
@@ -172,39 +176,39 @@ impl KeyFigure {
         Self::new("stored", stored.size(), note)
     }
 
-    fn store_cost(step: &StepReport, context: &RunContext) -> Self {
-        let name = if !context.shows_dollars() {
+    fn store_cost(run: &Run) -> Self {
+        let name = if !run.shows_dollars {
             "the same traffic on S3, a month"
-        } else if context.deployment.is_billed {
+        } else if run.deployment.is_billed {
             "cost a month"
         } else {
             "would cost a month"
         };
 
-        let mut note = format!("on {}{}", context.prices, context.on_average(step));
-        note += &format!(", {}", storage_of_run(step, context));
-        if !step.has_steady_state() {
+        let mut note = format!("on {}{}", run.info.pricing.prices.name, run.on_average());
+        note += &format!(", {}", storage_of_run(run));
+        if !run.measured.has_steady_state() {
             note += ", with the run's start and end";
         }
-        if step.cost.requests_usd_per_month > 0.0 {
-            note += &format!("; {}", request_cost_note(step, context));
-            if let Some(usd) = minimum_usd(step) {
+        if run.measured.cost.requests_usd_per_month > 0.0 {
+            note += &format!("; {}", request_cost_note(run));
+            if let Some(usd) = minimum_usd(&run.measured) {
                 note += &format!("; minimum cost {}", dollars(usd));
             }
         }
-        if let Some(region) = &context.other_region {
+        if let Some(region) = run.other_region() {
             note += &format!("; {region} has prices of its own");
         }
-        Self::new(name, MonthlyCost::of_run(step).to_string(), note)
+        Self::new(name, run.cost.to_string(), note)
     }
 
     /// The store's cost, followed by Kafka's unless Kafka has run and so has figures of its own.
-    fn costs_beside_kafka(step: &StepReport, context: &RunContext) -> Vec<Self> {
-        let mut store = Self::store_cost(step, context);
-        let Some(costs) = context.cost_comparison(step) else {
+    fn costs_beside_kafka(run: &Run) -> Vec<Self> {
+        let mut store = Self::store_cost(run);
+        let Some(costs) = run.cost_comparison() else {
             return vec![store];
         };
-        if !costs.is_fair() || !context.kafka_runs.is_empty() {
+        if !costs.is_fair() || !run.kafka_runs.is_empty() {
             return vec![store];
         }
 
@@ -212,15 +216,15 @@ impl KeyFigure {
             store.note += &format!("; the broker costs {}", dollars(broker_usd));
         }
         let mut figures = vec![store];
-        figures.extend(Self::estimates("on Kafka", step, context));
+        figures.extend(Self::estimates("on Kafka", run));
         figures
     }
 
     /// The cost of a rate that ran on Kafka: the estimates, or the price that the user gave.
-    fn kafka_cost(step: &StepReport, context: &RunContext) -> Vec<Self> {
+    fn kafka_cost(run: &Run) -> Vec<Self> {
         const NAME: &str = "cost a month";
-        let (value, note) = match context.kafka_cost(step) {
-            Some(KafkaCost::Estimated(_)) => return Self::estimates(NAME, step, context),
+        let (value, note) = match run.kafka_cost() {
+            Some(KafkaCost::Estimated(_)) => return Self::estimates(NAME, run),
             Some(KafkaCost::Given(usd)) => (dollars(usd), "from --broker-cost-per-month"),
             None => ("unknown".to_owned(), "give --broker-cost-per-month"),
         };
@@ -228,12 +232,12 @@ impl KeyFigure {
     }
 
     /// A figure for each cluster on which the run's topic is estimated.
-    fn estimates(name: &str, step: &StepReport, context: &RunContext) -> Vec<Self> {
-        let Some(side) = context.kafka_side.as_sent_in(step) else {
+    fn estimates(name: &str, run: &Run) -> Vec<Self> {
+        let Some(side) = run.kafka_side.counted_in(&run.measured) else {
             return Vec::new();
         };
-        let rate = context.deployment.billed_rate(step.rate);
-        let average = context.on_average(step);
+        let rate = run.deployment.billed_rate(run.rate());
+        let average = run.on_average();
 
         let mut figures = Vec::new();
         for cost in side.cost(rate).estimates() {
@@ -273,19 +277,19 @@ fn confidence_interval(step: &StepReport, percentile: f64) -> Option<String> {
 
 /// Describes how much of a store's cost is for requests, and which requests are not included in
 /// that amount.
-fn request_cost_note(step: &StepReport, context: &RunContext) -> String {
-    let cost = MonthlyCost::of_run(step);
+fn request_cost_note(run: &Run) -> String {
+    let cost = &run.cost;
     let mut note = format!(
         "{}{} for the counted requests",
         cost.mark(),
-        dollars(counted_requests_usd(step))
+        dollars(counted_requests_usd(&run.measured))
     );
 
-    let counts_retention = step.bill.is_some() || !step.retention.is_empty();
-    if context.deployment.retention_seconds().is_some() && !counts_retention {
+    let counts_retention = run.measured.bill.is_some() || !run.measured.retention.is_empty();
+    if run.deployment.retention_seconds().is_some() && !counts_retention {
         note += ", not counting the requests of retention";
     }
-    if context.deployment.bill_lacks_polls(step) {
+    if run.deployment.bill_lacks_polls(&run.measured) {
         note += &format!(
             "; up to {} for polling on a cloud store",
             dollars(cost.polling_usd)

@@ -2,9 +2,10 @@
 
 use std::fmt::Display;
 
-use super::wording::{listed, sentence};
-use crate::model::units::Rate;
-use crate::model::variant::distinct;
+use super::wording::sentence;
+use crate::base::amounts::listed;
+use crate::base::units::Rate;
+use crate::spec::variant::distinct;
 
 /// A sentence names at most this many subjects.
 const MAX_SUBJECTS: usize = 3;

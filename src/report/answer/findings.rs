@@ -160,7 +160,7 @@ struct Amount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::answer::finding_list::Subject;
+    use crate::report::answer::finding_list::Subject;
 
     #[test]
     fn a_side_is_named_once_in_a_finding() {

@@ -3,11 +3,12 @@
 use super::Body;
 use super::caveat::Caveat;
 use super::findings::Findings;
-use super::wording::{is_or_may_be, listed, sentence};
-use crate::analysis::judge::conclusion::{Conclusion, Statement};
-use crate::analysis::judge::gates::GateCheck;
-use crate::analysis::results::experiment::{LostRun, Unfinished};
-use crate::model::record::BaselineRecord;
+use super::wording::{is_or_may_be, sentence};
+use crate::base::amounts::listed;
+use crate::judge::conclusion::{Conclusion, Statement};
+use crate::judge::gates::GateCheck;
+use crate::results::experiment::{LostRun, Unfinished};
+use crate::results::record::BaselineRecord;
 
 const MAX_SENTENCES: usize = 2;
 const CHECKS_STILL_PASS: &str =

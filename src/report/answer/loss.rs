@@ -3,20 +3,20 @@
 use super::Body;
 use super::caveat::Caveat;
 use super::explain::Focus;
-use crate::analysis::answer::notes::losses;
-use crate::model::cause::Cause;
-use crate::model::client::Client;
+use crate::report::answer::notes::losses;
+use crate::results::cause::Cause;
+use crate::spec::client::Client;
 
 impl Body {
     /// Reports a rate that lost, duplicated or reordered messages.
     pub(super) fn of_loss(focus: &Focus) -> Self {
-        let step = focus.shown;
+        let run = focus.shown;
 
-        let mut verdict = format!("at {} messages/s", step.rate.grouped());
+        let mut verdict = format!("at {} messages/s", run.rate().grouped());
         if let Some(name) = focus.sweep.label() {
             verdict += &format!(" ({name})");
         }
-        if step.consumer.has_only_duplicates() {
+        if run.measured.consumer.has_only_duplicates() {
             verdict += ", messages were duplicated";
         } else {
             verdict += ", messages were lost, duplicated or reordered";
@@ -24,16 +24,17 @@ impl Body {
 
         let mut body = Self::of_rate(focus, verdict);
         let findings = &mut body.findings;
-        for loss in losses(step) {
+        for loss in losses(&run.measured) {
             findings.caveats.add(Caveat::Loss(loss));
         }
-        if step.client == Client::Deltalake && step.consumer.has_only_duplicates() {
+        if run.measured.client == Client::Deltalake && run.measured.consumer.has_only_duplicates() {
             findings.reasons.add(
-                "deltalake commits a batch again if the answer to its commit is lost".to_owned(),
+                "deltalake commits a batch again if the store applies a commit but answers with an \
+                 error".to_owned(),
             );
         }
 
-        for cause in focus.sweep.context.assess(step).causes {
+        for cause in &run.assessment.causes {
             match cause {
                 // A lost lease explains duplicates, so the short answer shows it beside their
                 // count.

@@ -1,26 +1,26 @@
 //! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
 
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::marks::latency_mark;
-use crate::cost::MonthlyCost;
-use crate::measure::Bounds;
-use crate::model::amounts::latency;
-use crate::model::figure::Unit;
-use crate::model::result::StepReport;
+use crate::base::amounts::latency;
+use crate::base::measure::Bounds;
+use crate::judge::marks::latency_mark;
+use crate::judge::run::Run;
+use crate::spec::figure::Unit;
 
-/// Formats a percentile of the latency, given in seconds, with a leading `~` if it is in doubt.
-pub(crate) fn marked_latency(step: &StepReport, percentile: f64, seconds: f64) -> String {
-    format!("{}{}", latency_mark(step, percentile), latency(seconds))
+/// Formats a percentile of the latency, with a leading `~` if it is in doubt; `None` if it is
+/// unknown.
+pub(crate) fn marked_latency(run: &Run, percentile: f64) -> Option<String> {
+    let seconds = run.percentile(percentile)?;
+    Some(format!(
+        "{}{}",
+        latency_mark(run, percentile),
+        latency(seconds)
+    ))
 }
 
 /// Formats the requests a second, with a leading `~` if they are in doubt.
-pub(crate) fn marked_requests(step: &StepReport, context: &RunContext) -> String {
-    let requests = context.deployment.measured_load(step).requests();
-    let mark = if MonthlyCost::of_run(step).is_rough() {
-        "~"
-    } else {
-        ""
-    };
+pub(crate) fn marked_requests(run: &Run) -> String {
+    let requests = run.deployment.measured_load(&run.measured).requests();
+    let mark = if run.cost.is_rough() { "~" } else { "" };
     format!("{mark}{requests:.1}")
 }
 

@@ -2,14 +2,15 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! No mark is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
-//! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `headline` then builds the
-//! headline. `explain` collects the findings about a sweep, and `findings` chooses those that the
-//! short answer shows.
+//! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `choice` adds which
+//! candidate to take, and `headline` then builds the headline. `explain` collects the findings
+//! about a sweep, and `findings` chooses those that the short answer shows.
 
 pub(super) mod aging;
 pub(super) mod blame;
 mod capacity;
 mod caveat;
+mod choice;
 mod client_limits;
 pub(super) mod example_programs;
 mod explain;
@@ -34,22 +35,26 @@ mod variants;
 mod verdict;
 mod wording;
 
-use crate::analysis::answer::example_programs::ExamplePrograms;
-use crate::analysis::judge::assessment::Decision;
-use crate::analysis::judge::lead::{Lead, Theme};
-use crate::analysis::judge::result_set::{Kind, ResultSet};
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::judge::workload::Workload;
-use crate::analysis::results::read_error::ReadError;
-use crate::model::units::Rate;
-use crate::model::variant::distinct;
+use crate::base::units::Rate;
+use crate::judge::assessment::Decision;
+use crate::judge::lead::{Lead, Theme};
+use crate::judge::result_set::{Kind, ResultSet};
+use crate::judge::sweep::Sweep;
+use crate::judge::workload::Workload;
+use crate::results::read_error::ReadError;
+use crate::spec::variant::distinct;
 use explain::Focus;
 use findings::{Costs, Findings, Sentences};
 use headline::Headline;
+use money::other_store_clause;
 use wording::{mark, sentence};
 
+pub(crate) use aging::aging_clause;
+pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use figures::KeyFigure;
+pub(crate) use marks::{interval_in_words, marked_latency};
 pub(crate) use money::basis::cost_basis;
+pub(crate) use notes::notes;
 pub(crate) use plan::{PlanAnswer, PlannedRate};
 pub(crate) use table::{Content, Detail, Table};
 pub(crate) use tone::Tone;
@@ -100,7 +105,16 @@ impl ResultSet {
         let conclusion = &self.conclusion;
         let lead = conclusion.lead.ok_or(ReadError::NothingToAnswer)?;
         let mut body = self.body(lead).ok_or(ReadError::NothingToAnswer)?;
+        if let Some(choice) = &conclusion.choice {
+            body.add_pick(choice, &self.sweeps);
+        }
         self.add_common_findings(&mut body.findings);
+        if let Some(run) = self.sweeps[lead.sweep].run_at(lead.rate)
+            && (conclusion.choice.is_some() || body.findings.costs.is_some())
+            && let Some(clause) = other_store_clause(run)
+        {
+            body.findings.conditions.add(clause);
+        }
 
         let mut table = match &self.kind {
             Kind::Comparison(comparison) if lead.theme == Theme::Usual => {
@@ -135,8 +149,8 @@ impl ResultSet {
         let sweep = &sweeps[lead.sweep];
         let focus = Focus {
             sweep,
-            shown: sweep.step(lead.rate)?,
-            failed: lead.failed_rate.and_then(|rate| sweep.step(rate)),
+            shown: sweep.run_at(lead.rate)?,
+            failed: lead.failed_rate.and_then(|rate| sweep.run_at(rate)),
         };
         Some(match (lead.theme, &self.kind) {
             (Theme::Loss, _) => Body::of_loss(&focus),
@@ -146,7 +160,7 @@ impl ResultSet {
             }
             (_, Kind::Sweep | Kind::Capacity(_)) => Body::of_rate(&focus, sweep.verdict()),
             (_, Kind::Tuning) => Body::of_tuning(&focus, sweeps, contests.first()?),
-            (_, Kind::Variants) => Body::of_variants(&focus, sweeps, contests),
+            (_, Kind::Variants) => Body::of_variants(&focus, sweeps, &self.conclusion),
             (_, Kind::Runs) => Body::of_runs(&focus, sweeps, lead),
             (_, Kind::Comparison(comparison)) => {
                 Body::of_comparison(sweeps, comparison, lead.rate)?
@@ -166,11 +180,14 @@ impl ResultSet {
             findings.add_capacity(sweep);
         }
 
-        let workloads: Vec<_> = sweeps.iter().map(|sweep| &sweep.context.workload).collect();
+        let workloads: Vec<_> = sweeps
+            .iter()
+            .map(|sweep| Workload::new(sweep.info()))
+            .collect();
         findings
             .conditions
             .add_first(Workload::in_words(&workloads));
-        let variants = distinct(sweeps.iter().map(|sweep| &sweep.context.variant));
+        let variants = distinct(sweeps.iter().map(|sweep| &sweep.variant));
         if let [only] = variants.as_slice()
             && !only.workload().is_empty()
         {
@@ -179,7 +196,7 @@ impl ResultSet {
                 .add(format!("these are the figures of {only}"));
         }
 
-        if sweeps.iter().any(|sweep| sweep.context.shows_dollars()) {
+        if sweeps.iter().any(|sweep| sweep.first().shows_dollars) {
             if let Some(basis) = cost_basis(sweeps.iter().flat_map(Sweep::runs)) {
                 findings.conditions.add(basis);
             }

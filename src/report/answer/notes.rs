@@ -2,30 +2,30 @@
 
 use s3mq_queue::WaitReason;
 
-use crate::analysis::judge::assessment::reasons;
-use crate::model::amounts::latency;
-use crate::model::events::ConsumerSummary;
-use crate::model::hosts::delaying_pause_seconds;
-use crate::model::result::{LatencyShift, StepReport};
-use crate::model::units::grouped;
+use crate::base::amounts::latency;
+use crate::base::units::grouped;
+use crate::judge::run::Run;
+use crate::results::events::ConsumerSummary;
+use crate::results::hosts::delaying_pause_seconds;
+use crate::results::result::{LatencyShift, StepReport};
 
 /// Collects all notes on a step, beginning with the reasons for its verdict.
-pub(crate) fn notes(step: &StepReport) -> Vec<String> {
-    let mut notes = reasons(step);
-    if let Some(seconds) = step.uncertainty_seconds() {
+pub(crate) fn notes(run: &Run) -> Vec<String> {
+    let mut notes = run.assessment.reasons();
+    if let Some(seconds) = run.measured.uncertainty_seconds() {
         notes.push(format!(
             "latencies are ± {}, the uncertainty of the hosts' clocks",
             latency(seconds)
         ));
     }
     notes.extend(note_if_any(
-        step.unsent,
+        run.measured.unsent,
         "messages were planned and not sent",
     ));
-    notes.extend(losses(step));
-    notes.extend(step.kafka_limits.quota());
-    notes.extend(obstacles(step));
-    notes.extend(per_subscription(step, longest_wait));
+    notes.extend(losses(&run.measured));
+    notes.extend(run.measured.kafka_limits.quota());
+    notes.extend(obstacles(&run.measured));
+    notes.extend(per_subscription(&run.measured, longest_wait));
     notes
 }
 
@@ -35,8 +35,12 @@ pub(crate) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
 }
 
 fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
+    let mut notes = Vec::new();
+    if consumer.lost() > 0 {
+        let lost = consumer.lost_in_words();
+        notes.push(format!("{lost} committed messages were lost"));
+    }
     let counts = [
-        note_if_any(consumer.lost(), "committed messages were lost"),
         note_if_any(consumer.lost_files, "data files could not be read"),
         note_if_any(
             consumer.removed_versions(),
@@ -56,7 +60,7 @@ fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
         ),
         note_if_any(consumer.unreadable, "messages had no readable timestamp"),
     ];
-    let mut notes: Vec<_> = counts.into_iter().flatten().collect();
+    notes.extend(counts.into_iter().flatten());
 
     for stream in &consumer.integrity.streams {
         if let Some((first, last)) = stream.first_lost.first() {

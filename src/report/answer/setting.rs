@@ -5,20 +5,17 @@ use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_c
 use super::finding_list::FindingList;
 use super::headline::caption_clauses;
 use super::wording::{place_and_duration, sentence};
-use crate::analysis::judge::result_set::ResultSet;
-use crate::analysis::judge::sweep::Sweep;
-use crate::analysis::judge::workload::Workload;
-use crate::model::amounts::counted;
-use crate::model::info::RunInfo;
+use crate::base::amounts::counted;
+use crate::judge::result_set::ResultSet;
+use crate::judge::sweep::Sweep;
+use crate::judge::workload::Workload;
+use crate::spec::info::RunInfo;
 
 impl ResultSet {
     /// A paragraph on where the runs were measured, and one on their workload. A client that ages
     /// gets a third on its slowdown.
     pub(crate) fn setting(&self) -> Vec<String> {
-        let mut runs = Vec::new();
-        for sweep in &self.sweeps {
-            runs.extend(sweep.runs());
-        }
+        let runs: Vec<_> = self.sweeps.iter().flat_map(Sweep::runs).collect();
         let mut place = vec![place_and_duration(&runs)];
         place.extend(conditions(self));
         let mut paragraphs = vec![place.join(" "), workload(&self.sweeps)];
@@ -59,14 +56,14 @@ fn conditions(results: &ResultSet) -> Vec<String> {
 }
 
 fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
-    let mut conditions = store_conditions(&sweep.context);
-    if sweep
-        .steps()
-        .any(|step| ended_within_first_interval(step, &sweep.context))
-    {
+    let mut conditions = store_conditions(sweep.info());
+    if sweep.runs().any(ended_within_first_interval) {
         conditions.push(SHORTER_THAN_INTERVAL);
     }
-    if sweep.steps().any(|step| step.consumer.pause.is_some()) {
+    if sweep
+        .runs()
+        .any(|run| run.measured.consumer.pause.is_some())
+    {
         conditions.push("a consumer was paused");
     }
     conditions
@@ -74,7 +71,10 @@ fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
 
 /// A sentence on the messages. It adds the roles and the rate if all runs agree in them.
 fn workload(sweeps: &[Sweep]) -> String {
-    let workloads: Vec<_> = sweeps.iter().map(|sweep| &sweep.context.workload).collect();
+    let workloads: Vec<_> = sweeps
+        .iter()
+        .map(|sweep| Workload::new(sweep.info()))
+        .collect();
     let mut clause = Workload::in_words(&workloads);
 
     let mut all_roles: Vec<_> = sweeps
@@ -87,8 +87,8 @@ fn workload(sweeps: &[Sweep]) -> String {
     }
     let mut rates: Vec<_> = sweeps
         .iter()
-        .flat_map(Sweep::steps)
-        .map(|step| step.rate)
+        .flat_map(Sweep::runs)
+        .map(|run| run.rate())
         .collect();
     rates.dedup();
     if let [rate] = rates.as_slice() {
@@ -98,8 +98,8 @@ fn workload(sweeps: &[Sweep]) -> String {
 }
 
 pub(super) fn roles_in_words(info: &RunInfo) -> String {
-    let producers = counted(info.settings.producers.into(), "producer");
-    let consumers = counted(info.settings.all_consumers().into(), "consumer");
+    let producers = counted(info.spec.workload.producers.into(), "producer");
+    let consumers = counted(info.spec.all_consumers().into(), "consumer");
     format!("{producers}, {consumers}")
 }
 

@@ -8,46 +8,50 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, maybe, place_and_duration, verb};
 use super::{Body, KeyFigure, Table, Tone};
-use crate::analysis::judge::assessment::{Decision, UndecidedReason};
-use crate::analysis::judge::compare::Comparison;
-use crate::analysis::judge::difference::Difference;
-use crate::analysis::judge::lead::Lead;
-use crate::analysis::judge::sweep::Sweep;
-use crate::model::figure::Figure;
-use crate::model::units::Rate;
+use crate::base::units::Rate;
+use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::compare::Comparison;
+use crate::judge::difference::Difference;
+use crate::judge::lead::Lead;
+use crate::judge::sweep::Sweep;
+use crate::spec::figure::Figure;
 
 impl Body {
     /// Counts the repeated `runs` that pass. `focus` is on the worst of them.
     pub(super) fn of_runs(focus: &Focus, runs: &[Sweep], lead: Lead) -> Self {
         let worst = focus.sweep.unlabelled();
-        let step = focus.shown;
-        let name = worst.context.subject(step);
+        let run = focus.shown;
+        let name = run.subject();
         let decision = lead.decision.unwrap_or(Decision::Met);
-        let mut passes = success_phrase(step, &worst.context, decision);
+        let mut passes = success_phrase(run, decision);
         if runs
             .iter()
-            .any(|run| run.fails_despite_objective(step.rate))
+            .any(|sweep| sweep.fails_despite_objective(run.rate()))
         {
             passes = format!("{} the rate and {passes}", verb("sustain", decision));
         }
-        let passed = count_passes(runs, step.rate);
-        let tried = runs.iter().filter_map(|run| run.step(step.rate)).count();
+        let passed = count_passes(runs, run.rate());
+        let tried = runs
+            .iter()
+            .filter_map(|sweep| sweep.run_at(run.rate()))
+            .count();
         let verdict = if passed == 0 && tried > 1 {
             format!(
                 "{}none of {tried} runs passes; in the worst, {}",
                 maybe(decision),
-                worst.verdict_at(step)
+                worst.verdict_at(run)
             )
         } else {
-            let limit = higher_failure(runs, step.rate).unwrap_or_default();
+            let limit = higher_failure(runs, run.rate()).unwrap_or_default();
             format!("{name} {passes} in {passed} of {tried} runs{limit}")
         };
 
-        let mut body = Self::of_rate(&Focus::on(&worst, step), verdict);
-        for run in runs.iter().filter(|run| run.name != worst.name) {
-            Focus::on(run, run.step(step.rate).unwrap_or(run.first())).explain(&mut body.findings);
+        let mut body = Self::of_rate(&Focus::on(&worst, run), verdict);
+        for sweep in runs.iter().filter(|sweep| sweep.name != worst.name) {
+            Focus::on(sweep, sweep.run_at(run.rate()).unwrap_or(sweep.first()))
+                .explain(&mut body.findings);
         }
-        body.measured = place_and_duration_at(runs, step.rate);
+        body.measured = place_and_duration_at(runs, run.rate());
         let detail = format!("the figures are those of the worst run, {}", worst.name);
         body.findings.details.add(detail);
         body
@@ -62,12 +66,12 @@ impl Body {
         let (set_before, set_after) = set_names(runs)?;
 
         let mut findings = Findings::default();
-        for run in runs {
-            for condition in store_conditions(&run.context) {
+        for sweep in runs {
+            for condition in store_conditions(sweep.info()) {
                 findings.conditions.add(condition);
             }
-            if let Some(step) = run.step(rate) {
-                Focus::on(run, step).add_caveats(&mut findings, Relevance::Deciding);
+            if let Some(run) = sweep.run_at(rate) {
+                Focus::on(sweep, run).add_caveats(&mut findings, Relevance::Deciding);
             }
         }
         for note in &comparison.notes {
@@ -86,7 +90,7 @@ impl Body {
 
     /// Ranks different sweeps at a `rate`, if all of them have run it.
     pub(super) fn side_by_side(sweeps: &[Sweep], rate: Rate) -> Self {
-        let is_common = sweeps.iter().all(|sweep| sweep.step(rate).is_some());
+        let is_common = sweeps.iter().all(|sweep| sweep.run_at(rate).is_some());
         let ranking = if is_common {
             format!(
                 "at {} messages/s, {}",
@@ -100,9 +104,9 @@ impl Body {
         let mut findings = Findings::default();
         let mut focuses = Vec::new();
         for sweep in sweeps {
-            let focus = match sweep.step(rate) {
-                Some(step) if is_common => Focus::on(sweep, step),
-                _ => Focus::on(sweep, sweep.deciding_step()),
+            let focus = match sweep.run_at(rate) {
+                Some(run) if is_common => Focus::on(sweep, run),
+                _ => Focus::on(sweep, sweep.deciding_run()),
             };
             findings.details.add_about(sweep.label(), sweep.verdict());
             focus.explain(&mut findings);
@@ -134,13 +138,13 @@ fn count_passes(runs: &[Sweep], rate: Rate) -> usize {
 /// count of the passes at `rate`.
 fn higher_failure(runs: &[Sweep], rate: Rate) -> Option<String> {
     let failures = runs.iter().filter_map(Sweep::first_failed);
-    let failed_rate = failures.map(|step| step.rate).min()?;
+    let failed_rate = failures.map(|run| run.rate()).min()?;
     if failed_rate <= rate {
         return None;
     }
-    let decisions = runs.iter().filter_map(|run| {
-        let step = run.step(failed_rate)?;
-        Some(run.context.assess(step).decision())
+    let decisions = runs.iter().filter_map(|sweep| {
+        let run = sweep.run_at(failed_rate)?;
+        Some(run.assessment.decision())
     });
     let higher = failed_rate.grouped();
     if decisions.min() == Some(Decision::Undecided) {
@@ -157,8 +161,8 @@ fn higher_failure(runs: &[Sweep], rate: Rate) -> Option<String> {
 fn place_and_duration_at(sweeps: &[Sweep], rate: Rate) -> String {
     let mut runs = Vec::new();
     for sweep in sweeps {
-        let step = sweep.step(rate).unwrap_or(sweep.first());
-        runs.push((step, &sweep.context));
+        let run = sweep.run_at(rate).unwrap_or(sweep.first());
+        runs.push(run);
     }
     place_and_duration(&runs)
 }
@@ -195,7 +199,7 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
         .iter()
         .filter(|sweep| sweep.passes_at(rate))
         .collect();
-    let has_objective = |sweep: &Sweep| !sweep.context.objective.is_empty();
+    let has_objective = |sweep: &Sweep| !sweep.objective().is_empty();
     let passes = if !sweeps.iter().any(has_objective) {
         "is sustained"
     } else if sweeps
@@ -222,7 +226,7 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
     };
     let mut reasons = sweeps
         .iter()
-        .filter_map(|sweep| sweep.context.assess(sweep.step(rate)?).undecided_reason());
+        .filter_map(|sweep| sweep.run_at(rate)?.assessment.undecided_reason());
     match reasons.next() {
         Some(reason) => undecided(&clause, reason.clause()),
         None => clause,
@@ -238,9 +242,9 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
     let difference = Difference::of_best_two(Figure::Percentile(99.0), passing, rate)?;
     let both = both_names(&difference.lowest.name, &difference.highest.name);
     let best = difference.lowest.full_name();
-    let steps = [
-        difference.lowest.step(rate)?,
-        difference.highest.step(rate)?,
+    let runs = [
+        difference.lowest.run_at(rate)?,
+        difference.highest.run_at(rate)?,
     ];
     if !difference.is_large() {
         return Some(format!("{both} have about the same p99"));
@@ -250,11 +254,11 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
         return Some(claim);
     }
 
-    let reason = if steps.iter().any(|step| step.fleet.is_some()) {
+    let reason = if runs.iter().any(|run| run.measured.fleet.is_some()) {
         "noise or the hosts' clocks may explain the difference"
-    } else if steps
+    } else if runs
         .iter()
-        .any(|step| step.confidence_intervals.is_empty())
+        .any(|run| run.measured.confidence_intervals.is_empty())
     {
         // Early releases stored no intervals.
         "the noise is unknown"
@@ -268,13 +272,13 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
 mod tests {
     use super::*;
     use crate::fixtures::{sweep_of, uncertain_fleet, with_p99};
-    use crate::model::result::StepReport;
+    use crate::results::result::StepReport;
 
     /// The ranking of a run whose p99 is 250 ms, and one of about 500 ms.
     fn ranking_against(slow: &StepReport) -> String {
-        let context = Default::default();
-        let a = sweep_of("a", [&with_p99(240, 250, Some(260))], &context);
-        let b = sweep_of("b", [slow], &context);
+        let info = crate::fixtures::info_with_objective(&[]);
+        let a = sweep_of("a", [&with_p99(240, 250, Some(260))], &info);
+        let b = sweep_of("b", [slow], &info);
         ranking_by_p99(&[&a, &b], slow.rate).unwrap()
     }
 

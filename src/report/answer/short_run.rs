@@ -1,11 +1,11 @@
 //! Puts the doubts that a longer run would remove into one sentence.
 
-use crate::analysis::answer::marks::range;
-use crate::analysis::judge::assessment::{Decision, Doubt};
-use crate::analysis::judge::context::RunContext;
 use crate::cost::CostDoubt;
-use crate::model::config::MAX_UNTIL_DECIDED;
-use crate::model::result::{Outcome, StepReport};
+use crate::judge::assessment::{Decision, Doubt};
+use crate::judge::run::Run;
+use crate::report::answer::marks::range;
+use crate::results::result::Outcome;
+use crate::spec::options::MAX_UNTIL_DECIDED;
 
 /// The questions that a run was too short to answer.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,51 +29,51 @@ pub(super) struct ShortRun {
 
 impl ShortRun {
     /// Returns `None` if the run was long enough.
-    pub(super) fn new(step: &StepReport, context: &RunContext) -> Option<Self> {
-        let assessment = context.assess(step);
+    pub(super) fn new(run: &Run) -> Option<Self> {
+        let assessment = &run.assessment;
         let is_undecided = assessment.decision() == Decision::Undecided;
         // The advised duration must be longer than this run.
-        let measured_seconds = step.producer.sending_seconds.round() - context.warmup_seconds;
-        let mut run = Self::default();
+        let measured_seconds =
+            run.measured.producer.sending_seconds.round() - run.info.spec.timing.warmup_seconds;
+        let mut short = Self::default();
         for &doubt in &assessment.doubts {
             match doubt {
-                Doubt::UnknownTrend => run.has_unknown_trend = true,
+                Doubt::UnknownTrend => short.has_unknown_trend = true,
                 Doubt::NearLimit {
                     percentile,
                     low_us,
                     high_us,
                 } if is_undecided => {
-                    run.near_limit = Some(percentile);
-                    run.interval = Some(range(low_us, high_us));
+                    short.near_limit = Some(percentile);
+                    short.interval = Some(range(low_us, high_us));
                 }
                 Doubt::Unbounded {
                     percentile,
                     needs_seconds,
                 } => {
-                    run.add_rough(
+                    short.add_rough(
                         Some(percentile),
-                        Some(context.duration_to_measure(needs_seconds.max(measured_seconds))),
+                        Some(run.duration_to_measure(needs_seconds.max(measured_seconds))),
                     );
                 }
-                Doubt::TooFewMessages { percentile }
-                    if step.verdict.outcome != Outcome::Collapsed =>
-                {
-                    run.add_rough(Some(percentile), None);
+                Doubt::TooFewMessages { percentile } if run.outcome() != Outcome::Collapsed => {
+                    short.add_rough(Some(percentile), None);
                 }
-                Doubt::Cost(CostDoubt::TooShort) if context.shows_dollars() => {
-                    run.rough_bill = Some("the cost")
+                Doubt::Cost(CostDoubt::TooShort) if run.shows_dollars => {
+                    short.rough_bill = Some("the cost")
                 }
-                Doubt::Cost(CostDoubt::TooShort) => run.rough_bill = Some("the requests"),
+                Doubt::Cost(CostDoubt::TooShort) => short.rough_bill = Some("the requests"),
                 _ => {}
             }
         }
-        if run == Self::default() {
+        if short == Self::default() {
             return None;
         }
-        run.may_run_auto = context.may_run_auto && context.can_be_decided(step, MAX_UNTIL_DECIDED);
-        let needed_seconds = run.suggested_seconds.unwrap_or(0) as f64;
-        run.is_cut_short = step.producer.interrupted && needed_seconds <= context.planned_seconds;
-        Some(run)
+        short.may_run_auto = run.may_run_auto && run.can_be_decided(MAX_UNTIL_DECIDED);
+        let needed_seconds = short.suggested_seconds.unwrap_or(0) as f64;
+        short.is_cut_short = run.measured.producer.interrupted
+            && needed_seconds <= run.info.spec.timing.duration.as_f64();
+        Some(short)
     }
 
     fn add_rough(&mut self, percentile: Option<f64>, suggested_seconds: Option<u64>) {
@@ -141,13 +141,13 @@ impl ShortRun {
     }
 }
 
-impl RunContext {
+impl Run {
     /// A round `--duration`, in seconds, that leaves `measured_seconds` after the warm-up.
     fn duration_to_measure(&self, measured_seconds: f64) -> u64 {
         // The default warm-up is a tenth of the run, and at most 30 s. A tenth of the run is a
         // ninth of the measured time.
         let default_warmup = (measured_seconds / 9.0).min(30.0);
-        let warmup = self.warmup_seconds.max(default_warmup);
+        let warmup = self.info.spec.timing.warmup_seconds.max(default_warmup);
         let seconds = (measured_seconds + warmup) as u64 + 1;
         if seconds > 120 {
             seconds.next_multiple_of(60)
@@ -172,11 +172,10 @@ mod tests {
             (30.0, "let it run to its end"),
             (20.0, "try --duration 30s"),
         ] {
-            let context = RunContext {
-                planned_seconds,
-                ..RunContext::default()
-            };
-            assert_eq!(ShortRun::new(&step, &context).unwrap().remedy(), remedy);
+            let mut run = crate::fixtures::judged(&step, &[]);
+            run.info.spec.timing.duration = planned_seconds.try_into().unwrap();
+            run.info.spec.timing.warmup_seconds = 0.0;
+            assert_eq!(ShortRun::new(&run).unwrap().remedy(), remedy);
         }
     }
 }

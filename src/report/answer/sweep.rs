@@ -5,22 +5,20 @@ use super::findings::Findings;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
-use crate::analysis::answer::example_programs::ExamplePrograms;
+use crate::report::answer::example_programs::ExamplePrograms;
 
 impl Body {
     /// The figures and findings of the rate that `focus` shows.
     pub(super) fn of_rate(focus: &Focus, verdict: String) -> Self {
-        let step = focus.shown;
-        let context = &focus.sweep.context;
-
+        let run = focus.shown;
         let mut findings = Findings {
-            costs: CostFinding::of_run(step, focus.sweep),
-            saving: context.savings(step).first().copied(),
+            costs: CostFinding::of_run(run, focus.sweep),
+            saving: run.savings().first().copied(),
             ..Findings::default()
         };
         focus.explain(&mut findings);
         focus.explain_latency(&mut findings);
-        if let Some(kafka) = &context.kafka {
+        if let Some(kafka) = run.info.spec.kafka() {
             findings
                 .details
                 .add(format!("durability: {}", kafka.durability));
@@ -31,31 +29,27 @@ impl Body {
             verdict,
             facts: Vec::new(),
             comparison: None,
-            figures: KeyFigure::of_rate(step, context),
-            example_programs: ExamplePrograms::of_run(step, context),
-            measured: place_and_duration(&[(step, context)]),
+            figures: KeyFigure::of_rate(run),
+            example_programs: ExamplePrograms::of_run(run),
+            measured: place_and_duration(&[run]),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::answer::Answer;
-    use crate::analysis::judge::context::RunContext;
-    use crate::analysis::judge::result_set::Kind;
-    use crate::cost::KafkaSide;
-    use crate::fixtures::{answer_of, nothing_measured, sweep_of};
-    use crate::model::result::{Outcome, StepReport};
-    use crate::model::store::{StoreKind, StoreTraits};
-    use crate::model::tests::info_of;
+    use crate::fixtures::{answer_of, info_with_objective, nothing_measured, sweep_of};
+    use crate::judge::result_set::Kind;
+    use crate::report::answer::Answer;
+    use crate::results::result::{Outcome, StepReport};
+    use crate::spec::info::RunInfo;
+    use crate::spec::store::{StoreKind, StoreTraits};
+    use crate::spec::tests::info_of;
 
     impl Answer {
         /// The complete answer of a sweep with these results.
-        pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
-            answer_of(
-                Kind::Sweep,
-                vec![sweep_of("", steps.iter().copied(), context)],
-            )
+        pub(crate) fn from_steps(steps: &[&StepReport], info: &RunInfo) -> Self {
+            answer_of(Kind::Sweep, vec![sweep_of("", steps.iter().copied(), info)])
         }
     }
 
@@ -70,8 +64,8 @@ mod tests {
 
     /// Asserts that the answer of these results contains all `words`, and returns its text.
     #[track_caller]
-    fn assert_says(context: &RunContext, steps: &[&StepReport], words: &[&str]) -> String {
-        let text = Answer::from_steps(steps, context).to_string();
+    fn assert_says(info: &RunInfo, steps: &[&StepReport], words: &[&str]) -> String {
+        let text = Answer::from_steps(steps, info).to_string();
         assert!(
             words.iter().all(|word| text.contains(word)),
             "{words:?}: {text}"
@@ -81,7 +75,7 @@ mod tests {
 
     #[test]
     fn names_the_highest_sustained_rate_and_why_the_next_fails() {
-        let plain = &RunContext::default();
+        let plain = &info_with_objective(&[]);
         let [low, high, top] = &["1k", "20k", "40k"].map(|rate| step(rate, Outcome::Sustained));
         let [fails, fails_low] = &["30k", "100"].map(|rate| step(rate, Outcome::Degrading));
 
@@ -127,23 +121,15 @@ mod tests {
 
     #[test]
     fn a_sustained_rate_that_misses_the_objective_is_not_called_unsustained() {
-        let objective = ["cost<5", "2000:p99<1s"]
-            .map(|text| text.parse().unwrap())
-            .into();
-        let context = &RunContext {
-            objective,
-            kafka_side: KafkaSide {
-                given_usd: Some(400.0),
-                ..KafkaSide::default()
-            },
-            ..RunContext::default()
-        };
+        let mut info = info_with_objective(&["cost<5", "2000:p99<1s"]);
+        info.pricing.broker_usd_per_month = Some(400.0);
+        let info = &info;
         let [low, mut high] = ["1k", "20k"].map(|rate| step(rate, Outcome::Sustained));
         high.cost.requests_usd_per_month = 10.0;
         high.verdict.harness_bound = true;
         let missed = ["it is $10 a month", "costs $400"];
 
-        let both = assert_says(context, &[&low, &high], &missed);
+        let both = assert_says(info, &[&low, &high], &missed);
         assert!(
             both.starts_with(
                 "The store meets cost < $5 a month at 1,000 messages/s, but not at 20,000."
@@ -151,7 +137,7 @@ mod tests {
             "{both}"
         );
 
-        let alone = assert_says(context, &[&high], &missed);
+        let alone = assert_says(info, &[&high], &missed);
         assert!(
             alone.starts_with("The store misses cost < $5 a month at 20,000"),
             "{alone}"
@@ -160,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_miss_with_a_slow_client_is_not_blamed_on_the_store() {
-        let plain = &RunContext::default();
+        let plain = &info_with_objective(&[]);
         let low = step("1k", Outcome::Sustained);
         for outcome in [Outcome::Degrading, Outcome::Collapsed] {
             let mut slow = step("30k", outcome);
@@ -184,13 +170,10 @@ mod tests {
         late.verdict.harness_bound = true;
         late.bench_pause_seconds = 2.0;
         late.verdict.reasons.push("another reason".to_owned());
-        let context = RunContext {
-            objective: vec!["p99<100ms".parse().unwrap()],
-            ..RunContext::default()
-        };
+        let info = info_with_objective(&["p99<100ms"]);
 
         assert_says(
-            &context,
+            &info,
             &[&late],
             &["misses p99 < 100 ms", "limit: the bench itself stood still"],
         );
@@ -205,11 +188,8 @@ mod tests {
             ("p99<220ms", '?'),
             ("p99<190ms", '✗'),
         ] {
-            let context = RunContext {
-                objective: vec![limit.parse().unwrap()],
-                ..RunContext::default()
-            };
-            let answer = Answer::from_steps(&[&step], &context);
+            let info = info_with_objective(&[limit]);
+            let answer = Answer::from_steps(&[&step], &info);
             assert_eq!(answer.mark(), mark, "{limit}");
             assert_eq!(
                 answer
@@ -232,12 +212,9 @@ mod tests {
         for one in &mut step.consumer.percentiles {
             one.supported = false;
         }
-        let context = RunContext {
-            objective: vec!["p99<1s".parse().unwrap()],
-            ..RunContext::default()
-        };
+        let info = info_with_objective(&["p99<1s"]);
         assert_says(
-            &context,
+            &info,
             &[&step],
             &[
                 "Undecided, since the run is too short: the store may miss p99 < 1 s",
@@ -250,7 +227,7 @@ mod tests {
     fn a_limit_of_the_client_is_always_assert_says() {
         let mut held = step("1k", Outcome::Sustained);
         held.kafka_limits.held_back_ms = 200;
-        let caveats = Answer::from_steps(&[&held], &RunContext::default())
+        let caveats = Answer::from_steps(&[&held], &info_with_objective(&[]))
             .sentences()
             .caveats;
         assert!(
@@ -357,11 +334,7 @@ mod tests {
                 case.words,
                 &info.pricing.prices.name,
             ];
-            let text = assert_says(
-                &RunContext::new(&info),
-                &[&step("1k", Outcome::Sustained)],
-                &words,
-            );
+            let text = assert_says(&info, &[&step("1k", Outcome::Sustained)], &words);
 
             assert_eq!(
                 text.contains("would cost"),

@@ -1,22 +1,22 @@
 //! The one table of an answer.
 
 use super::Tone;
-use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
-use crate::analysis::judge::catch_up::CatchUp;
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::lead::Theme;
-use crate::analysis::judge::result_set::{Kind, ResultSet};
-use crate::analysis::judge::sweep::Sweep;
-use crate::cost::{MonthlyCost, Stored};
-use crate::measure::Percentiles;
-use crate::model::amounts::{latency, three_digits};
-use crate::model::figure::Figure;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::{
+use crate::base::amounts::{latency, three_digits};
+use crate::base::measure::Percentiles;
+use crate::base::units::Rate;
+use crate::cost::Stored;
+use crate::judge::assessment::RunVerdict;
+use crate::judge::catch_up::CatchUp;
+use crate::judge::lead::Theme;
+use crate::judge::result_set::{Kind, ResultSet};
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::report::answer::marks::{marked_latency, marked_requests, range};
+use crate::results::result::{Outcome, StepReport};
+use crate::spec::variant::{
     COMMIT_INTERVAL, GROUP_COMMIT, Variant, VariedOption, distinct, varied_names,
 };
-use crate::model::workload::STAMP_BYTES;
+use crate::spec::workload::STAMP_BYTES;
 
 /// A table with one row for each rate, sweep or candidate. The text of a cell includes its unit.
 #[derive(Clone, Debug, Default)]
@@ -63,6 +63,7 @@ pub(crate) enum Detail {
     Bytes,
     Requests,
     Throughput,
+    Verdict,
 }
 
 impl Column {
@@ -225,17 +226,17 @@ impl Table {
 
     /// Builds a row for each rate of each sweep.
     pub(super) fn of_results(results: &ResultSet) -> Self {
-        let mut steps = Vec::new();
+        let mut runs = Vec::new();
         for sweep in &results.sweeps {
-            steps.extend(sweep.steps().map(|step| (sweep, step)));
+            runs.extend(sweep.runs().map(|run| (sweep, run)));
         }
-        steps.sort_by_key(|(_, step)| step.rate);
+        runs.sort_by_key(|(_, run)| run.rate());
 
-        let columns = Columns::new(&results.kind, &steps);
+        let columns = Columns::new(results, &runs);
         let mut rows = Vec::new();
-        for (sweep, step) in steps {
-            let mut row = columns.row(sweep, step);
-            row.push("choice", choice_cell(results, sweep, step));
+        for (sweep, run) in runs {
+            let mut row = columns.row(sweep, run);
+            row.push("choice", choice_cell(results, sweep, &run.measured));
             rows.push(row);
         }
         Self::new(rows)
@@ -248,17 +249,18 @@ fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String 
     let has_loss = conclusion
         .lead
         .is_some_and(|lead| lead.theme == Theme::Loss);
-    if !matches!(results.kind, Kind::Variants) || sweep.context.objective.is_empty() || has_loss {
+    if !matches!(results.kind, Kind::Variants) || sweep.objective().is_empty() || has_loss {
         return String::new();
     }
     let is_winner = conclusion.contests.iter().any(|contest| {
         let winner = contest.winner.map(|index| &results.sweeps[index].name);
         contest.alternatives > 1 && contest.rate == step.rate && winner == Some(&sweep.name)
     });
-    let best = sweep.context.word_for_winner();
-    if !is_winner {
+    let best = sweep.info().word_for_winner();
+    // The headline of a choice names the candidate to take.
+    if !is_winner || conclusion.choice.is_some() {
         String::new()
-    } else if sweep.context.kafka_runs.is_empty() {
+    } else if sweep.first().kafka_runs.is_empty() {
         format!("{best} to pass")
     } else {
         format!("the store's {best} to pass")
@@ -268,6 +270,10 @@ fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String 
 /// The choice of columns for a table of results.
 struct Columns<'a> {
     kind: &'a Kind,
+    /// Whether the rows are the candidates of a choice.
+    has_candidates: bool,
+    /// Whether the verdicts may give way to the median, which a choice always shows.
+    is_verdict_a_detail: bool,
     varied_names: Vec<&'a str>,
     /// Whether the bench has turned group commit on for some variants, without varying it.
     shows_group_commit: bool,
@@ -278,7 +284,7 @@ struct Columns<'a> {
     /// What follows each amount in all of several rows, and so stands in the heading instead.
     common_prices: Option<String>,
     percentiles: Vec<f64>,
-    /// Whether an objective limits the median, or `--percentiles` names it.
+    /// Whether an objective limits the median, `--percentiles` names it, or a choice shows it.
     is_median_asked_for: bool,
     /// The percentile whose confidence interval is shown: the highest that an objective limits, or
     /// else the p99.
@@ -286,100 +292,109 @@ struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn new(kind: &'a Kind, steps: &[(&'a Sweep, &StepReport)]) -> Self {
-        let mut rates: Vec<_> = steps.iter().map(|(_, step)| step.rate).collect();
+    fn new(results: &'a ResultSet, runs: &[(&'a Sweep, &Run)]) -> Self {
+        let has_candidates = results.conclusion.choice.is_some();
+        let mut rates: Vec<_> = runs.iter().map(|(_, run)| run.rate()).collect();
         rates.dedup();
 
         let mut judged = Vec::new();
         let mut chosen = Vec::new();
-        for (sweep, step) in steps {
-            judged.extend(sweep.context.percentiles(step));
-            chosen.extend(chosen_percentiles(step));
+        for (_, run) in runs {
+            judged.extend(run.percentiles());
+            chosen.extend(chosen_percentiles(&run.measured));
         }
         let deciding_percentile = judged.iter().copied().reduce(f64::max).unwrap_or(99.0);
         let mut percentiles = [judged, chosen].concat();
-        let is_median_asked_for = percentiles.contains(&50.0);
+        let is_median_asked_for = percentiles.contains(&50.0) || has_candidates;
         percentiles.extend([50.0, 99.0]);
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
 
-        let varied_names = varied_names(steps.iter().map(|(sweep, _)| &sweep.context.variant));
+        let varied_names = varied_names(runs.iter().map(|(sweep, _)| &sweep.variant));
         let group_commits = distinct(
-            steps
-                .iter()
-                .map(|(sweep, _)| sweep.context.has_group_commit()),
+            runs.iter()
+                .map(|(sweep, _)| sweep.info().spec.has_group_commit()),
         );
-        let mut prices = distinct(
-            steps
-                .iter()
-                .map(|(sweep, step)| prices_suffix(step, &sweep.context)),
-        );
-        let common_prices = if prices.len() == 1 && steps.len() > 1 {
+        let mut prices = distinct(runs.iter().map(|(_, run)| prices_suffix(run)));
+        let common_prices = if prices.len() == 1 && runs.len() > 1 && !has_candidates {
             prices.pop()
         } else {
             None
         };
         Self {
-            kind,
+            kind: &results.kind,
+            has_candidates,
+            is_verdict_a_detail: has_candidates
+                && runs
+                    .iter()
+                    .all(|(_, run)| run.verdict == RunVerdict::Sustained),
             shows_group_commit: group_commits.len() > 1 && !varied_names.contains(&GROUP_COMMIT),
             varied_names,
-            shows_throughput: steps
+            shows_throughput: runs
                 .iter()
-                .any(|(sweep, _)| sweep.info().content.message.bytes() != STAMP_BYTES),
+                .any(|(sweep, _)| sweep.info().spec.workload.message.bytes() != STAMP_BYTES),
             common_prices,
             has_several_rates: rates.len() > 1,
-            shows_dollars: steps.iter().any(|(sweep, _)| sweep.context.shows_dollars()),
+            shows_dollars: runs.iter().any(|(sweep, _)| sweep.first().shows_dollars),
             percentiles,
             is_median_asked_for,
             deciding_percentile,
         }
     }
 
-    fn row(&self, sweep: &Sweep, step: &StepReport) -> Row {
+    fn row(&self, sweep: &Sweep, run: &Run) -> Row {
         let mut row = Row::default();
         match self.kind {
             Kind::Tuning => row.push_optional("commit interval", sweep.label.clone()),
-            Kind::Variants => {
-                row.push_variant(&self.varied_names, &sweep.context.variant);
+            Kind::Variants if !self.has_candidates => {
+                row.push_variant(&self.varied_names, &sweep.variant);
                 if self.shows_group_commit {
-                    let is_on = sweep.context.has_group_commit();
-                    row.push_optional(GROUP_COMMIT, step.has_store().then(|| is_on.to_string()));
+                    let is_on = sweep.info().spec.has_group_commit();
+                    row.push_optional(
+                        GROUP_COMMIT,
+                        run.measured.has_store().then(|| is_on.to_string()),
+                    );
                 }
             }
             _ => row.push_words("", sweep.label.clone().unwrap_or_default()),
         }
         if self.has_several_rates {
-            row.push_rate(step.rate);
+            row.push_rate(run.rate());
         }
         row.end_names();
         if self.shows_throughput {
-            let megabytes = step.rate.per_second() * sweep.info().sent_message_bytes(step) / 1e6;
+            let megabytes =
+                run.rate().per_second() * sweep.info().sent_message_bytes(&run.measured) / 1e6;
             row.push_detail(Detail::Throughput, "MB/s", Some(throughput_cell(megabytes)));
         }
 
         for &percentile in &self.percentiles {
             let heading = format!("p{percentile}");
-            let text = percentile_cell(step, percentile);
+            let text = percentile_cell(run, percentile);
             if percentile == 50.0 && !self.is_median_asked_for {
                 row.push_detail(Detail::Median, &heading, Some(text));
             } else {
                 row.push(&heading, text);
             }
             if percentile == self.deciding_percentile {
-                let interval = confidence_cell(step, percentile);
+                let interval = confidence_cell(&run.measured, percentile);
                 row.push_detail(Detail::Confidence, "95% CI", interval);
             }
         }
 
-        let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
-        row.push_detail(Detail::Clocks, "clocks", clocks_cell(step));
+        let catch_up = CatchUp::new(&run.measured).map(|catch_up| catch_up.to_string());
+        row.push_detail(Detail::Clocks, "clocks", clocks_cell(&run.measured));
         row.push_detail(Detail::CatchUp, "catching up", catch_up);
-        row.push_outcome(
-            "verdict",
-            step.verdict_in_words(),
-            Some(Tone::of_verdict(step)),
+        let verdicts = Column {
+            detail: self.is_verdict_a_detail.then_some(Detail::Verdict),
+            ..Column::of_words("verdict", Content::Verdict)
+        };
+        row.push_cell(
+            verdicts,
+            run.verdict_in_words(),
+            Some(Tone::of_verdict(run.verdict)),
         );
-        let objective = sweep.context.assess(step).objective_decision();
+        let objective = run.assessment.objective_decision();
         let word = objective.map(<&str>::from).unwrap_or_default();
         row.push_cell(
             Column::of_words("objective", Content::Objective),
@@ -387,18 +402,19 @@ impl<'a> Columns<'a> {
             objective.map(Tone::of_decision),
         );
         if self.shows_dollars {
-            self.push_cost(&mut row, step, &sweep.context);
+            self.push_cost(&mut row, run);
         } else {
-            push_resources(&mut row, step, &sweep.context);
+            push_resources(&mut row, run);
         }
         row
     }
 
-    fn push_cost(&self, row: &mut Row, step: &StepReport, context: &RunContext) {
-        let mut cost = cost_cell(step, context);
-        if self.common_prices.is_none() {
-            cost = cost.map(|amount| amount + &prices_suffix(step, context));
-        }
+    fn push_cost(&self, row: &mut Row, run: &Run) {
+        let cost = match self.common_prices {
+            Some(_) => cost_cell(run),
+            None if self.has_candidates => candidate_cost(run),
+            None => cost_cell(run).map(|amount| amount + &prices_suffix(run)),
+        };
         let prices = self.common_prices.as_deref().unwrap_or_default();
         let column = Column {
             // The name of the prices makes the heading much wider than the amounts.
@@ -422,16 +438,16 @@ fn chosen_percentiles(step: &StepReport) -> Vec<f64> {
 
 /// Adds what the owner of a store must provide for a sustained rate. With a retention, the store
 /// keeps a constant amount. Without one, it grows each month.
-fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
-    let is_sustained = step.verdict.outcome == Outcome::Sustained;
+fn push_resources(row: &mut Row, run: &Run) {
+    let is_sustained = run.outcome() == Outcome::Sustained;
     row.push_detail(
         Detail::Requests,
         "requests/s",
-        is_sustained.then(|| marked_requests(step, context)),
+        is_sustained.then(|| marked_requests(run)),
     );
 
-    let stored = Stored::predicted(step, &context.deployment);
-    let (kept, growth) = match context.deployment.retention_seconds() {
+    let stored = Stored::predicted(&run.measured, &run.deployment);
+    let (kept, growth) = match run.deployment.retention_seconds() {
         Some(_) => (stored, None),
         None => (None, stored),
     };
@@ -448,24 +464,12 @@ fn throughput_cell(megabytes: f64) -> String {
     three_digits(megabytes)
 }
 
-/// A percentile, marked `~` if the run is too short for it, or a dash if it is unknown.
-fn percentile_cell(step: &StepReport, percentile: f64) -> String {
-    match percentile_seconds(step, percentile) {
-        Some(seconds) => marked_latency(step, percentile, seconds),
-        None => "-".to_owned(),
-    }
-}
-
-/// A percentile of the latency. A collapsed rate has none, because its slow messages never arrived.
-fn percentile_seconds(step: &StepReport, percentile: f64) -> Option<f64> {
-    if step.verdict.outcome == Outcome::Collapsed {
-        return None;
-    }
-    let summary = step.consumer.latency.as_ref()?;
-    match percentile {
-        50.0 => Some(summary.p50_us as f64 / 1e6),
-        99.0 => Some(summary.p99_us as f64 / 1e6),
-        _ => Figure::Percentile(percentile).value(step).ok(),
+/// A percentile, marked `~` if the run is too short for it, or a dash if it is unknown. A collapsed
+/// rate has none, because its slow messages never arrived.
+fn percentile_cell(run: &Run, percentile: f64) -> String {
+    match marked_latency(run, percentile) {
+        Some(text) if run.outcome() != Outcome::Collapsed => text,
+        _ => "-".to_owned(),
     }
 }
 
@@ -482,21 +486,37 @@ fn clocks_cell(step: &StepReport) -> Option<String> {
 }
 
 /// The cost of a month. A rate that isn't sustained has no steady state, and so no cost.
-fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
-    if step.verdict.outcome != Outcome::Sustained {
+fn cost_cell(run: &Run) -> Option<String> {
+    if run.outcome() != Outcome::Sustained {
         return None;
     }
-    if !step.has_store() {
-        return context.kafka_cost(step).map(|cost| cost.to_string());
+    if !run.measured.has_store() {
+        return run.kafka_cost().map(|cost| cost.to_string());
     }
 
-    Some(MonthlyCost::of_run(step).to_string())
+    Some(run.cost.to_string())
 }
 
-/// Names the prices, if they aren't those of the store that was measured.
-fn prices_suffix(step: &StepReport, context: &RunContext) -> String {
-    if context.deployment.is_billed || !step.has_store() {
-        return String::new();
+/// A candidate's cost of a month. It says if the latency was measured on another store.
+pub(super) fn candidate_cost(run: &Run) -> Option<String> {
+    let amount = cost_cell(run)?;
+    if run.measured.has_store() && !run.deployment.is_on_priced_store {
+        return Some(format!("{amount} if on {}", run.price_list()));
     }
-    format!(" at {} prices", context.price_list())
+    Some(amount + &prices_suffix(run))
+}
+
+/// Names the prices if they aren't those of the store that was measured, and says if the amount is
+/// for more than this topic.
+fn prices_suffix(run: &Run) -> String {
+    let deployment = &run.deployment;
+    if !run.measured.has_store() {
+        String::new()
+    } else if deployment.machines_usd() > 0.0 {
+        " for all machines".to_owned()
+    } else if deployment.is_billed {
+        String::new()
+    } else {
+        format!(" at {} prices", run.price_list())
+    }
 }

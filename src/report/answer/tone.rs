@@ -2,9 +2,8 @@
 
 use strum::IntoStaticStr;
 
-use crate::analysis::judge::assessment::{Decision, RunVerdict};
-use crate::analysis::judge::compare::Finding;
-use crate::model::result::StepReport;
+use crate::judge::assessment::{Decision, RunVerdict};
+use crate::judge::compare::Finding;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
@@ -15,8 +14,8 @@ pub(crate) enum Tone {
 }
 
 impl Tone {
-    pub(crate) fn of_verdict(step: &StepReport) -> Self {
-        match RunVerdict::of(step) {
+    pub(crate) fn of_verdict(verdict: RunVerdict) -> Self {
+        match verdict {
             RunVerdict::Sustained => Self::Good,
             RunVerdict::NotSustained | RunVerdict::Lossy => Self::Bad,
             RunVerdict::Undecided(_) => Self::Undecided,

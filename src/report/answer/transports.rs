@@ -4,15 +4,15 @@ use super::explain::Focus;
 use super::findings::Findings;
 use super::wording::{place_and_duration, verb};
 use super::{Body, KeyFigure, NO_OBJECTIVE};
-use crate::analysis::judge::assessment::{Decision, RunVerdict};
-use crate::analysis::judge::sweep::Sweep;
+use crate::judge::assessment::{Decision, RunVerdict};
+use crate::judge::sweep::Sweep;
 
 impl Body {
     /// The store's answer, extended with Kafka's results at the same rate.
     pub(super) fn of_transports(on_store: Focus, kafka: &Sweep) -> Option<Self> {
         let store = on_store.sweep;
-        let rate = on_store.shown.rate;
-        let on_kafka = Focus::on(kafka, kafka.step(rate)?);
+        let rate = on_store.shown.rate();
+        let on_kafka = Focus::on(kafka, kafka.run_at(rate)?);
 
         let verdict = format!("{}; {}", store.verdict(), kafka_verdict(store, kafka));
         let mut body = Self::of_rate(&on_store, verdict);
@@ -21,27 +21,18 @@ impl Body {
         on_kafka.explain(findings);
         add_differences(findings, &on_store, kafka);
         // `tune` refuses a client that ages.
-        if store.highest_passed().is_none() && !on_store.shown.client.ages() {
+        if store.highest_passed().is_none() && !on_store.shown.measured.client.ages() {
             findings
                 .hints
                 .add("`s3mq tune` tries other commit intervals");
         }
-        if store.context.objective.is_empty() {
+        if store.objective().is_empty() {
             findings.hints.add(NO_OBJECTIVE);
         }
         let detail = format!("the figures are those of {} messages/s", rate.grouped());
         findings.details.add(detail);
 
-        if let Some(costs) = &findings.costs
-            && costs.is_surely_lost()
-        {
-            body.facts.push("Kafka costs less".to_owned());
-        }
-
-        body.measured = place_and_duration(&[
-            (on_store.shown, &store.context),
-            (on_kafka.shown, &kafka.context),
-        ]);
+        body.measured = place_and_duration(&[on_store.shown, on_kafka.shown]);
         body.figures = KeyFigure::by_sweep(&[on_store, on_kafka]);
         Some(body)
     }
@@ -50,12 +41,12 @@ impl Body {
 /// Adds findings on how the store and Kafka differ in compression and durability.
 fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Sweep) {
     let store = on_store.sweep;
-    let store_name = store.context.name(on_store.shown);
+    let store_name = on_store.shown.name();
 
-    if store.context.deployment.topic.is_compressed()
-        != kafka.context.deployment.topic.is_compressed()
+    if store.first().deployment.topic.is_compressed()
+        != kafka.first().deployment.topic.is_compressed()
     {
-        let name = if store.context.deployment.topic.is_compressed() {
+        let name = if store.first().deployment.topic.is_compressed() {
             store_name
         } else {
             "Kafka"
@@ -69,7 +60,7 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Sweep) {
         );
     }
 
-    if let Some(cluster) = &kafka.context.kafka {
+    if let Some(cluster) = kafka.info().spec.kafka() {
         let differs = if cluster.is_durable { "" } else { " differs" };
         findings.hints.add(format!(
             "durability{differs}: {store_name} acknowledges what is stored and committed; \
@@ -83,17 +74,17 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Sweep) {
 fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
     let is_lower_bound = kafka.capacity.is_some_and(|found| found.at_least.is_some());
     let failed = kafka.first_failed();
-    let deciding = kafka.deciding_step();
-    let is_held_back = failed.is_some_and(|step| kafka.context.assess(step).is_held_back());
+    let deciding = kafka.deciding_run();
+    let is_held_back = failed.is_some_and(|run| run.assessment.is_held_back());
     let may_carry_more = is_lower_bound || is_held_back;
-    let has_objective = !kafka.context.limits(deciding).is_empty();
+    let has_objective = !deciding.limits().is_empty();
     let decision = kafka.decision_up_to(deciding);
 
     let Some(passed) = kafka.highest_passed() else {
-        let rate = deciding.rate.grouped();
+        let rate = deciding.rate().grouped();
         return if may_carry_more || decision == Decision::Undecided {
             format!("Kafka is undecided at {rate}")
-        } else if RunVerdict::of(deciding) == RunVerdict::NotSustained {
+        } else if deciding.verdict == RunVerdict::NotSustained {
             format!("Kafka doesn't sustain {rate}")
         } else {
             format!("Kafka misses the objective at {rate}")
@@ -101,8 +92,11 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
     };
 
     let neither_fails = failed.is_none() && store.first_failed().is_none();
-    let on_store = store.deciding_step();
-    if neither_fails && on_store.rate == passed.rate && store.decision_up_to(on_store) == decision {
+    let on_store = store.deciding_run();
+    if neither_fails
+        && on_store.rate() == passed.rate()
+        && store.decision_up_to(on_store) == decision
+    {
         let does = if decision == Decision::Met {
             "does"
         } else {
@@ -112,7 +106,7 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
     }
 
     let at_least = if may_carry_more { "at least " } else { "" };
-    let rate = passed.rate.grouped();
+    let rate = passed.rate().grouped();
     if has_objective {
         let meets = verb("meet", decision);
         format!("Kafka {meets} the objective up to {at_least}{rate}")
@@ -124,16 +118,19 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::answer::Answer;
-    use crate::analysis::judge::context::RunContext;
-    use crate::analysis::judge::result_set::Kind;
-    use crate::analysis::judge::search::{AtLeast, Found};
-    use crate::cost::KafkaSide;
-    use crate::fixtures::{answer_of, costing, nothing_measured, paused, sweep_of};
-    use crate::model::result::{Outcome, StepReport, TransportKind};
+    use crate::fixtures::{
+        answer_of, costing, info_with_objective, judged, nothing_measured, paused, sweep_of,
+    };
+    use crate::judge::result_set::Kind;
+    use crate::judge::search::{AtLeast, Found};
+    use crate::report::answer::Answer;
+    use crate::results::result::{Outcome, StepReport};
+    use crate::spec::TransportKind;
+    use crate::spec::info::RunInfo;
 
-    fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {
-        let sweeps = [store, kafka].map(|steps| sweep_of(context.label(&steps[0]), steps, context));
+    fn compared(store: &[StepReport], kafka: &[StepReport], info: &RunInfo) -> Answer {
+        let sweeps =
+            [store, kafka].map(|steps| sweep_of(judged(&steps[0], &[]).label(), steps, info));
         answer_of(Kind::Transports, sweeps.into())
     }
 
@@ -183,10 +180,7 @@ mod tests {
         ];
 
         for (objective, passes, headline) in cases {
-            let context = &RunContext {
-                objective: Vec::from_iter(objective.parse()),
-                ..RunContext::default()
-            };
+            let info = &info_with_objective(&Vec::from_iter(objective.split_whitespace()));
             let steps = [TransportKind::Delta, TransportKind::Kafka].map(|transport| {
                 [1, 2].map(|thousands| {
                     let mut step = nothing_measured();
@@ -203,7 +197,7 @@ mod tests {
             });
 
             assert_eq!(
-                compared(&steps[0], &steps[1], context).headline,
+                compared(&steps[0], &steps[1], info).headline,
                 format!("The store {headline}")
             );
         }
@@ -230,7 +224,7 @@ mod tests {
                 store_usd: 1_022.0,
                 broker_usd: Some(600.0),
                 costs_more: true,
-                headline_end: "Kafka costs less.",
+                headline_end: "so does Kafka.",
                 words: "MinIO costs $422 a month more than Kafka",
             },
             Case {
@@ -260,19 +254,14 @@ mod tests {
         ];
 
         for case in cases {
-            let context = &RunContext {
-                objective: vec![case.limit.parse().unwrap()],
-                kafka_side: KafkaSide {
-                    given_usd: case.broker_usd,
-                    ..KafkaSide::default()
-                },
-                ..RunContext::default()
-            };
+            let mut info = info_with_objective(&[case.limit]);
+            info.pricing.broker_usd_per_month = case.broker_usd;
+            let info = &info;
 
             let answer = compared(
                 &[costing(case.store_usd)],
                 std::slice::from_ref(&kafka),
-                context,
+                info,
             );
 
             assert!(answer.headline.contains("MinIO "), "{answer}");
@@ -290,7 +279,7 @@ mod tests {
 
     #[test]
     fn a_limit_of_our_client_or_a_quota_is_not_held_against_kafka() {
-        use crate::model::kafka::KafkaLimits;
+        use crate::results::kafka_limits::KafkaLimits;
 
         let cases = [
             (
@@ -324,21 +313,18 @@ mod tests {
                     "Kafka meets the objective up to 1.",
                 ),
             ] {
-                let context = &RunContext {
-                    objective: Vec::from_iter(objective.parse()),
-                    ..RunContext::default()
-                };
+                let info = &info_with_objective(&Vec::from_iter(objective.split_whitespace()));
                 let mut s3 = nothing_measured();
                 let mut kafka = nothing_measured();
                 s3.verdict.outcome = Outcome::Degrading;
                 kafka.verdict.outcome = outcome;
                 let verdict =
-                    crate::model::result::Verdict::from_causes(limits.client_limit().as_slice());
+                    crate::results::result::Verdict::from_causes(limits.client_limit().as_slice());
                 kafka.verdict.harness_bound = verdict.harness_bound;
                 kafka.kafka_limits = limits;
                 assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
 
-                let answer = compared(&[s3], &[kafka], context);
+                let answer = compared(&[s3], &[kafka], info);
 
                 assert!(answer.headline.contains(headline), "{answer}");
                 assert!(
@@ -351,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_limit_excuses_only_a_latency_that_it_can_explain() {
-        let mut latencies = crate::measure::Latencies::default();
+        let mut latencies = crate::base::measure::Latencies::default();
         latencies.record(900_000, 1);
 
         struct Case {
@@ -397,20 +383,19 @@ mod tests {
             let mut step = nothing_measured();
             step.verdict.outcome = Outcome::Sustained;
             step.consumer.latency = latencies.summary();
-            step.kafka_limits = crate::model::kafka::KafkaLimits {
+            step.kafka_limits = crate::results::kafka_limits::KafkaLimits {
                 held_back_ms: case.held_back_ms,
                 throttled_ms: case.throttled_ms,
                 throttled_total_ms: 20 * case.throttled_ms,
             };
-            let context = &RunContext {
-                objective: vec![case.objective.parse().unwrap()],
-                ..RunContext::default()
-            };
+            let info = &info_with_objective(&[case.objective]);
 
-            let is_limited = context.assess(&step).is_kafka_limited();
+            let is_limited = judged(&step, &[case.objective])
+                .assessment
+                .is_kafka_limited();
             assert_eq!(is_limited, case.excuses, "{}", case.objective);
 
-            let answer = Answer::from_steps(&[&step], context);
+            let answer = Answer::from_steps(&[&step], info);
             let mark = if case.excuses { '?' } else { '✗' };
             assert_eq!(answer.mark(), mark, "{answer}");
             let limits = step.kafka_limits.in_words().unwrap();
@@ -428,7 +413,7 @@ mod tests {
                 ..costing(1.0)
             },
         ];
-        let mut sweep = sweep_of(name, &steps, &RunContext::default());
+        let mut sweep = sweep_of(name, &steps, &info_with_objective(&[]));
         sweep.capacity = Some(Found {
             rate,
             is_confirmed: true,
@@ -485,7 +470,7 @@ mod tests {
                 ..paused(20_000, 0.5, 5)
             },
         ];
-        let text = compared(&steps[..1], &steps[1..], &RunContext::default()).to_string();
+        let text = compared(&steps[..1], &steps[1..], &info_with_objective(&[])).to_string();
         for figure in [
             "store: catching up: 2.5× (the producers' rate, after a pause of 12 s)",
             "Kafka: catching up: at least 40× (the producers' rate; \

@@ -6,12 +6,12 @@ use super::finding_list::Subject;
 use super::findings::Findings;
 use super::wording::maybe;
 use super::{Body, NO_OBJECTIVE};
-use crate::analysis::answer::notes::obstacles;
-use crate::analysis::judge::contest::Contest;
-use crate::analysis::judge::difference::{faster_and_cheaper_than, intervals_overlap};
-use crate::analysis::judge::sweep::Sweep;
 use crate::cost::Change;
-use crate::model::config::CommitInterval;
+use crate::judge::contest::Contest;
+use crate::judge::difference::{faster_and_cheaper_than, intervals_overlap};
+use crate::judge::sweep::Sweep;
+use crate::report::answer::notes::obstacles;
+use crate::spec::options::CommitInterval;
 
 impl Body {
     pub(super) fn of_tuning(focus: &Focus, sweeps: &[Sweep], contest: &Contest) -> Self {
@@ -32,8 +32,8 @@ impl Body {
             if let Some(better) = faster_and_cheaper_than(sweep, sweeps) {
                 let detail = format!(
                     "{} is both faster and cheaper than {}",
-                    better.context.commits_name(),
-                    sweep.context.commits_name()
+                    better.info().commits_name(),
+                    sweep.info().commits_name()
                 );
                 findings.details.add(detail);
             }
@@ -53,14 +53,14 @@ impl Body {
         let mut body = Self::of_rate(focus, verdict);
         drop_advice_on_commits(&mut body.findings, best);
         add_equally_fast(&mut body.findings, sweeps, best);
-        if best.context.objective.is_empty() {
+        if best.objective().is_empty() {
             body.findings.hints.add(NO_OBJECTIVE);
         }
         body
     }
 
     fn of_failed_tuning(focus: &Focus, contest: &Contest) -> Self {
-        let interval = focus.sweep.context.commits_name();
+        let interval = focus.sweep.info().commits_name();
         let verdict = format!(
             "{}no commit interval passes; with {interval}, {}",
             maybe(contest.decision),
@@ -75,11 +75,11 @@ impl Body {
 
 /// Adds a finding for each candidate whose latency may differ from that of `best` only by noise.
 fn add_equally_fast(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
-    let best_name = best.context.commits_name();
-    let percentile = best.context.percentiles(best.first()).pop().unwrap_or(99.0);
+    let best_name = best.info().commits_name();
+    let percentile = best.first().percentiles().pop().unwrap_or(99.0);
 
     for rival in sweeps.iter().filter(|sweep| sweep.name != best.name) {
-        let rival_name = rival.context.commits_name();
+        let rival_name = rival.info().commits_name();
         if intervals_overlap(best.first(), rival.first(), percentile) {
             findings.details.add(format!(
                 "in p{percentile}, {best_name} and {rival_name} may differ only by noise: \
@@ -91,15 +91,17 @@ fn add_equally_fast(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
 
 /// Tells the user what to set, as a clause: `commit every 500 ms`.
 fn recommendation(sweeps: &[Sweep], best: &Sweep) -> String {
-    if best.context.commit_interval() == CommitInterval::Auto {
+    if best.info().spec.commit_interval() == CommitInterval::Auto {
         return "use --commit-interval auto".to_owned();
     }
 
-    let mut clause = format!("commit every {}", best.context.commits_name());
+    let mut clause = format!("commit every {}", best.info().commits_name());
     // Say explicitly that group commit is off, because a bench with several producers may turn it
     // on by default.
-    let has_tried_group_commit = sweeps.iter().any(|sweep| sweep.context.has_group_commit());
-    if has_tried_group_commit && !best.context.has_group_commit() {
+    let has_tried_group_commit = sweeps
+        .iter()
+        .any(|sweep| sweep.info().spec.has_group_commit());
+    if has_tried_group_commit && !best.info().spec.has_group_commit() {
         clause += " without group commit";
     }
     clause
@@ -108,11 +110,11 @@ fn recommendation(sweeps: &[Sweep], best: &Sweep) -> String {
 /// Drops the calculated advice on the commit interval and group commit, since `tune` measures both.
 fn drop_advice_on_commits(findings: &mut Findings, best: &Sweep) {
     findings.delays.clear();
-    for obstacle in obstacles(best.first()) {
+    for obstacle in obstacles(&best.first().measured) {
         findings.delays.add(obstacle);
     }
 
-    let savings = best.context.savings(best.first());
+    let savings = best.first().savings();
     findings.saving = savings.into_iter().find(|saving| !is_tuned(saving.change));
 }
 

@@ -1,10 +1,10 @@
 //! Puts the outcome of a sweep or a rate into words. Each text is a clause for a headline.
 
 use super::wording::verb;
-use crate::analysis::judge::assessment::{Decision, RunVerdict};
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::sweep::Sweep;
-use crate::model::result::{Outcome, StepReport};
+use crate::judge::assessment::{Decision, RunVerdict};
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::Outcome;
 
 pub(super) const SLOW_HANDLERS: &str = "the consumers' handlers are too slow for";
 
@@ -24,19 +24,19 @@ impl Sweep {
             return format!("{verdict}, the highest rate tried");
         };
 
-        let failed_rate = failed.rate.grouped();
+        let failed_rate = failed.rate().grouped();
         if self.decision_up_to(failed) == Decision::Undecided {
             format!("{verdict}, while {failed_rate} is undecided")
-        } else if self.context.assess(failed).has_slow_handlers() {
+        } else if failed.assessment.has_slow_handlers() {
             format!("{verdict}, but {SLOW_HANDLERS} {failed_rate}")
-        } else if failed.verdict.outcome == Outcome::Sustained
-            && self.context.objective_name(failed) != self.context.objective_name(passed)
-            && let Some(failure) = failure_phrase(failed, &self.context)
+        } else if failed.outcome() == Outcome::Sustained
+            && failed.objective_name() != passed.objective_name()
+            && let Some(failure) = failure_phrase(failed)
         {
             format!("{verdict}, but {failure}")
-        } else if self.context.limits(passed).is_empty() {
+        } else if passed.limits().is_empty() {
             format!("{verdict}, but not {failed_rate}")
-        } else if RunVerdict::of(failed) == RunVerdict::NotSustained {
+        } else if failed.verdict == RunVerdict::NotSustained {
             format!("{verdict}, but doesn't sustain {failed_rate}")
         } else {
             format!("{verdict}, but not at {failed_rate}")
@@ -45,38 +45,33 @@ impl Sweep {
 
     /// Says how one rate did: `MinIO sustains 1,000 messages/s`. The clause never contradicts the
     /// rate's row in the table.
-    pub(super) fn verdict_at(&self, step: &StepReport) -> String {
-        let context = &self.context;
-        let name = context.subject(step);
-        let assessment = context.assess(step);
+    pub(super) fn verdict_at(&self, run: &Run) -> String {
+        let name = run.subject();
+        let assessment = &run.assessment;
         if assessment.has_slow_handlers() {
-            let rate = step.rate.grouped();
+            let rate = run.rate().grouped();
             if assessment.decision() == Decision::Undecided {
                 return format!("the consumers' handlers may be too slow for {rate} messages/s");
             }
             return format!("{SLOW_HANDLERS} {rate} messages/s");
         }
 
-        if let Some(failure) = failure_phrase(step, context) {
+        if let Some(failure) = failure_phrase(run) {
             return format!("{name} {failure}");
         }
-        if step.tentative && assessment.objective_decision() == Some(Decision::Met) {
-            let success = success_phrase(step, context, Decision::Met);
+        if run.measured.tentative && assessment.objective_decision() == Some(Decision::Met) {
+            let success = success_phrase(run, Decision::Met);
             return format!("{name} {success}, and may sustain that rate");
         }
-        let success = success_phrase(step, context, self.decision_up_to(step));
+        let success = success_phrase(run, self.decision_up_to(run));
         format!("{name} {success}")
     }
 }
 
 /// The words for a rate that passes: `meets p99 < 1 s at 500 messages/s`.
-pub(super) fn success_phrase(
-    step: &StepReport,
-    context: &RunContext,
-    decision: Decision,
-) -> String {
-    let rate = step.rate.grouped();
-    match context.objective_name(step) {
+pub(super) fn success_phrase(run: &Run, decision: Decision) -> String {
+    let rate = run.rate().grouped();
+    match run.objective_name() {
         Some(objective) => {
             let meets = verb("meet", decision);
             format!("{meets} {objective} at {rate} messages/s")
@@ -86,16 +81,13 @@ pub(super) fn success_phrase(
 }
 
 /// The phrase for a rate that fails; `None` if the rate passes. It names the clearest failure.
-fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
-    let rate = step.rate.grouped();
-    let assessment = context.assess(step);
-    if matches!(
-        assessment.verdict(),
-        RunVerdict::NotSustained | RunVerdict::Lossy
-    ) {
+fn failure_phrase(run: &Run) -> Option<String> {
+    let rate = run.rate().grouped();
+    let assessment = &run.assessment;
+    if matches!(run.verdict, RunVerdict::NotSustained | RunVerdict::Lossy) {
         return Some(format!("doesn't sustain {rate} messages/s"));
     }
-    if step.verdict.outcome != Outcome::Sustained && assessment.decision() == Decision::Undecided {
+    if run.outcome() != Outcome::Sustained && assessment.decision() == Decision::Undecided {
         return Some(format!("may not sustain {rate} messages/s"));
     }
 

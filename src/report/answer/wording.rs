@@ -1,10 +1,9 @@
 //! Builds the sentences that every kind of answer has.
 
-use crate::analysis::judge::assessment::Decision;
-use crate::analysis::judge::context::RunContext;
-use crate::model::client::Client;
-use crate::model::result::StepReport;
-use crate::model::units::grouped;
+use crate::base::units::grouped;
+use crate::judge::assessment::Decision;
+use crate::judge::run::Run;
+use crate::spec::client::Client;
 
 /// The symbol that stands before a headline.
 pub(super) fn mark(decision: Option<Decision>) -> char {
@@ -62,15 +61,6 @@ pub(super) fn paragraph(clauses: &[String]) -> String {
     sentences.join(" ")
 }
 
-/// Joins phrases as in `a, b and c`.
-pub(super) fn listed(phrases: &[String]) -> String {
-    match phrases {
-        [] => String::new(),
-        [only] => only.clone(),
-        [others @ .., last] => format!("{} and {last}", others.join(", ")),
-    }
-}
-
 /// Joins two names with "and". If a name is itself a list, quotes show where each name ends.
 pub(super) fn both_names(first: &str, second: &str) -> String {
     if first.contains(", ") || second.contains(", ") {
@@ -91,17 +81,17 @@ fn starts_with_name(clause: &str) -> bool {
 }
 
 /// Says where these rates ran, and for how long: `Measured on MinIO, in a run of 30 s.`
-pub(super) fn place_and_duration(runs: &[(&StepReport, &RunContext)]) -> String {
+pub(super) fn place_and_duration(runs: &[&Run]) -> String {
     let mut places = Vec::new();
-    for (step, context) in runs {
-        let place = context.place(step);
+    for run in runs {
+        let place = run.place();
         if !places.contains(&place) {
             places.push(place);
         }
     }
     let places = places.join(" and on ");
 
-    let seconds = runs.iter().map(|(step, _)| step.producer.sending_seconds);
+    let seconds = runs.iter().map(|run| run.measured.producer.sending_seconds);
     let shortest = rounded_seconds(seconds.clone().reduce(f64::min).unwrap_or(0.0));
     let longest = rounded_seconds(seconds.reduce(f64::max).unwrap_or(0.0));
     let duration = if shortest == longest {

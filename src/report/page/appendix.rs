@@ -5,10 +5,11 @@ use maud::{Markup, html};
 use super::caption::Caption;
 use super::chart::Chart;
 use super::prose::{list, plain, prose};
-use super::{PageError, stages, tables, timelines};
-use crate::analysis::{Answer, ExamplePrograms, Kind, ResultSet, reasons};
-use crate::output::cost_table::NO_NAT;
-use crate::output::findings::{details, settings_lines};
+use super::{stages, tables, timelines};
+use crate::judge::{Kind, ResultSet};
+use crate::report::answer::{Answer, ExamplePrograms};
+use crate::report::cost_table::NO_NAT;
+use crate::report::findings::{details, settings_lines};
 
 /// `percentiles` is the chart of the latency by percentile, unless the page opens with it.
 pub(super) fn appendix(
@@ -16,20 +17,20 @@ pub(super) fn appendix(
     answer: &Answer,
     percentiles: Option<&Chart>,
     caption: &Caption,
-) -> Result<Markup, PageError> {
-    Ok(html! {
+) -> Markup {
+    html! {
         h2 { "In detail" }
         (further_findings(results, answer))
         (folded("All figures", &all_figures(results, answer)))
         @if let Some(chart) = percentiles {
             (folded("Percentiles", &chart.draw(caption)))
         }
-        (folded("Each run over time", &timelines::each_run(&results.sweeps, caption)?))
+        (folded("Each run over time", &timelines::each_run(&results.sweeps, caption)))
         @if let Some(examples) = &answer.example_programs {
             (folded("Use these settings in a program", &programs(examples)))
         }
         (folded("Settings, machine and method", &settings_and_method(results)))
-    })
+    }
 }
 
 fn folded(title: &str, content: &Markup) -> Markup {
@@ -46,9 +47,9 @@ fn further_findings(results: &ResultSet, answer: &Answer) -> Markup {
     let sweeps = &results.sweeps;
     let mut findings = answer.sentences_beside_costs().report_only;
     for sweep in sweeps {
-        for step in sweep.steps() {
-            let name = sweep.name_of_run(sweeps, step.rate);
-            for reason in reasons(step) {
+        for run in sweep.runs() {
+            let name = sweep.name_of_run(sweeps, run.rate());
+            for reason in run.assessment.reasons() {
                 findings.push(format!("{name}: {reason}"));
             }
         }
@@ -75,7 +76,7 @@ fn all_figures(results: &ResultSet, answer: &Answer) -> Markup {
         (tables::integrity(sweeps))
         (tables::subscriptions(sweeps))
         (tables::requests(sweeps))
-        h3 { "Latencies, processes and bills" }
+        h3 { "Notes, the age of the log, and bills" }
         pre tabindex="0" role="region" aria-label="Details" { (plain(&details(results))) }
     }
 }

@@ -1,11 +1,11 @@
 //! The caption of a chart that is exported as a standalone image. The answer explains only the
 //! message rates that decide its verdict, but a chart shows all rates, so its caption covers all.
 
-use crate::analysis::{ResultSet, RunVerdict, Sweep};
-use crate::measure::is_supported;
-use crate::model::amounts::latency;
-use crate::model::result::{Outcome, StepReport};
-use crate::system::machine::MachineLoad;
+use crate::base::amounts::latency;
+use crate::base::measure::is_supported;
+use crate::base::system::machine::MachineLoad;
+use crate::judge::{ResultSet, Run, RunVerdict, Sweep};
+use crate::results::result::{Outcome, StepReport};
 
 /// A note lists at most this many rates of a sweep, and otherwise gives their range.
 const MAX_LISTED_RATES: usize = 4;
@@ -20,58 +20,61 @@ pub(super) struct Caption {
 /// A warning in a chart's caption, with a predicate that selects the runs it applies to.
 struct Warning {
     words: &'static str,
-    applies: fn(&Sweep, &StepReport) -> bool,
+    applies: fn(&Run) -> bool,
 }
 
 const WARNINGS: [Warning; 10] = [
     Warning {
         words: "Lossy, since messages were lost, duplicated or reordered",
-        applies: |_, step| RunVerdict::of(step) == RunVerdict::Lossy,
+        applies: |run| run.verdict == RunVerdict::Lossy,
     },
     Warning {
         words: "Not sustained",
-        applies: |_, step| RunVerdict::of(step) == RunVerdict::NotSustained,
+        applies: |run| run.verdict == RunVerdict::NotSustained,
     },
     Warning {
         words: "Undecided",
-        applies: |_, step| matches!(RunVerdict::of(step), RunVerdict::Undecided(_)),
+        applies: |run| matches!(run.verdict, RunVerdict::Undecided(_)),
     },
     Warning {
         words: "A consumer never caught up, so the latency is unknown",
-        applies: |_, step| step.verdict.outcome == Outcome::Collapsed,
+        applies: |run| run.outcome() == Outcome::Collapsed,
     },
     Warning {
         words: "Too few messages to show the run's p99",
-        applies: |_, step| lacks_messages(step, 99.0) && !lacks_messages(step, 50.0),
+        applies: |run| lacks_messages(&run.measured, 99.0) && !lacks_messages(&run.measured, 50.0),
     },
     Warning {
         words: "Too few messages to show the run's p50 or p99",
-        applies: |_, step| lacks_messages(step, 50.0),
+        applies: |run| lacks_messages(&run.measured, 50.0),
     },
     Warning {
         words: "Too short to show whether the backlog grows",
-        applies: |_, step| step.tentative,
+        applies: |run| run.measured.tentative,
     },
     Warning {
         words: "The measuring machine may be the limit",
-        applies: |sweep, step| sweep.context.assess(step).is_machine_limited(),
+        applies: |run| run.assessment.is_machine_limited(),
     },
     Warning {
         words: "Other programs overloaded the machine",
-        applies: |_, step| step.has_host_with(MachineLoad::is_overloaded_by_others),
+        applies: |run| {
+            run.measured
+                .has_host_with(MachineLoad::is_overloaded_by_others)
+        },
     },
     Warning {
         words: "Kafka's client or a quota held messages back",
-        applies: |_, step| !step.kafka_limits.is_empty(),
+        applies: |run| !run.measured.kafka_limits.is_empty(),
     },
 ];
 
 /// Whether the charts leave out a percentile because too few messages lie beyond it. A collapsed
 /// rate has a warning of its own.
-fn lacks_messages(step: &StepReport, percentile: f64) -> bool {
-    let latency = step.consumer.latency.as_ref();
+fn lacks_messages(run: &StepReport, percentile: f64) -> bool {
+    let latency = run.consumer.latency.as_ref();
     let measured = latency.map_or(0, |latency| latency.count);
-    step.verdict.outcome != Outcome::Collapsed && !is_supported(percentile, measured)
+    run.verdict.outcome != Outcome::Collapsed && !is_supported(percentile, measured)
 }
 
 impl Caption {
@@ -83,8 +86,8 @@ impl Caption {
             .collect();
         let margins = sweeps
             .iter()
-            .flat_map(Sweep::steps)
-            .filter_map(StepReport::uncertainty_seconds);
+            .flat_map(Sweep::runs)
+            .filter_map(|run| run.measured.uncertainty_seconds());
         if let Some(seconds) = margins.reduce(f64::max) {
             notes.push(format!(
                 "The hosts' clocks may shift a latency by ± {}.",
@@ -102,7 +105,7 @@ impl Caption {
 impl Warning {
     /// A sentence that names the rates to which the warning applies; `None` if there are none.
     fn note(&self, sweeps: &[Sweep]) -> Option<String> {
-        let covers = |sweep: &Sweep| sweep.steps().all(|step| (self.applies)(sweep, step));
+        let covers = |sweep: &Sweep| sweep.runs().all(|run| (self.applies)(run));
         if sweeps.iter().all(covers) {
             return Some(format!("{}.", self.words));
         }
@@ -125,9 +128,9 @@ impl Warning {
 
     fn rates_in_words(&self, sweep: &Sweep) -> Option<String> {
         let rates: Vec<_> = sweep
-            .steps()
-            .filter(|step| (self.applies)(sweep, step))
-            .map(|step| format!("{}/s", step.rate.grouped()))
+            .runs()
+            .filter(|run| (self.applies)(run))
+            .map(|run| format!("{}/s", run.rate().grouped()))
             .collect();
         match rates.as_slice() {
             [] => None,

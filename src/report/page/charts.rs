@@ -4,9 +4,9 @@ use super::axis::{Scale, percentile_x};
 use super::chart::{Chart, Dash, GREY, Line, Place, colour};
 use super::curves::{Curve, Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
-use crate::analysis::{RunVerdict, Sweep};
-use crate::model::result::Outcome;
-use crate::model::units::Rate;
+use crate::base::units::Rate;
+use crate::judge::Sweep;
+use crate::results::result::Outcome;
 
 /// Confidence intervals are drawn only if there are at most this many sweeps, because more bands
 /// would hide each other.
@@ -137,10 +137,10 @@ pub(super) fn set_name(sweeps: &[Sweep], sweep: &Sweep, rate: Rate) -> String {
         1 => parts.push(sweep.full_name()),
         _ => parts.push(sweep.series(sweeps)),
     }
-    if let Some(step) = sweep.step(rate)
-        && step.verdict.outcome != Outcome::Sustained
+    if let Some(run) = sweep.run_at(rate)
+        && run.outcome() != Outcome::Sustained
     {
-        parts.push(RunVerdict::of(step).word().to_owned());
+        parts.push(run.verdict.word().to_owned());
     }
     parts.join(", ")
 }
@@ -185,7 +185,7 @@ pub(super) fn all_rates(sweeps: &[Sweep]) -> Vec<Rate> {
     let mut rates: Vec<_> = sweeps
         .iter()
         .flat_map(|sweep| &sweep.rates)
-        .map(|rate| rate.result.rate)
+        .map(|rate| rate.rate())
         .collect();
     rates.sort_unstable();
     rates.dedup();

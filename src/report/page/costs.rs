@@ -4,12 +4,13 @@ use maud::{Markup, html};
 
 use super::bars::{Bar, BarChart, Part};
 use super::chart::AxisUnit;
-use super::groups::{Run, RunGroup, run_groups};
+use super::groups::{RunGroup, run_groups};
 use super::limits::{ShownRates, cost_limits};
-use crate::analysis::{ResultSet, Sweep, cost_basis};
-use crate::cost::{KafkaCost, MonthlyCost};
-use crate::model::amounts::dollars;
-use crate::model::result::Outcome;
+use crate::base::amounts::dollars;
+use crate::cost::KafkaCost;
+use crate::judge::{ResultSet, Run, Sweep};
+use crate::report::answer::cost_basis;
+use crate::results::result::Outcome;
 
 const PART_NAMES: [&str; 5] = [
     "requests",
@@ -32,8 +33,11 @@ pub(super) fn section(results: &ResultSet) -> Markup {
         return html! {};
     }
     let mut title = "Dollars a month".to_owned();
-    if let Some(store) = sweeps.iter().find(|sweep| sweep.first().has_store()) {
-        title += &format!(", at the prices of {}", store.context.prices);
+    if let Some(store) = sweeps
+        .iter()
+        .find(|sweep| sweep.first().measured.has_store())
+    {
+        title += &format!(", at the prices of {}", store.info().pricing.prices.name);
     }
     let chart = BarChart {
         title,
@@ -43,7 +47,7 @@ pub(super) fn section(results: &ResultSet) -> Markup {
         limits: cost_limits(sweeps, ShownRates::All),
         unit: AxisUnit::Dollars,
     };
-    let shows_dollars = sweeps.iter().any(|sweep| sweep.context.shows_dollars());
+    let shows_dollars = sweeps.iter().any(|sweep| sweep.first().shows_dollars);
     html! {
         @if shows_dollars {
             h2 { "What does it cost?" }
@@ -70,7 +74,7 @@ fn all_bars(results: &ResultSet) -> Vec<Bar> {
     for group in &mut groups {
         group
             .runs
-            .retain(|run| run.step.verdict.outcome == Outcome::Sustained);
+            .retain(|run| run.measured.verdict.outcome == Outcome::Sustained);
     }
     groups.retain(|group| !group.runs.is_empty());
 
@@ -80,8 +84,8 @@ fn all_bars(results: &ResultSet) -> Vec<Bar> {
         let mut estimates = Vec::new();
         for group in groups_of_rate {
             let run = &group.runs[0];
-            if !run.step.has_store() {
-                if let Some(cost) = run.context.kafka_cost(run.step) {
+            if !run.measured.has_store() {
+                if let Some(cost) = run.kafka_cost() {
                     bars.extend(kafka_bars(&group.name, group.colour, &cost));
                 }
                 continue;
@@ -89,7 +93,7 @@ fn all_bars(results: &ResultSet) -> Vec<Bar> {
             let kafka = unmeasured_kafka(run);
             if let Some(mut bar) = store_bar(group) {
                 if kafka.is_some() {
-                    bar.name += &format!(", {}", run.context.label(run.step));
+                    bar.name += &format!(", {}", run.label());
                 }
                 bars.push(bar);
             }
@@ -113,8 +117,8 @@ fn all_bars(results: &ResultSet) -> Vec<Bar> {
 
 /// What the run's topic would cost on Kafka, if the options ask about that and Kafka didn't run.
 fn unmeasured_kafka(run: &Run) -> Option<KafkaCost> {
-    let costs = run.context.cost_comparison(run.step)?;
-    if !costs.is_fair() || !run.context.kafka_runs.is_empty() {
+    let costs = run.cost_comparison()?;
+    if !costs.is_fair() || !run.kafka_runs.is_empty() {
         return None;
     }
     Some(costs.kafka_cost())
@@ -122,7 +126,7 @@ fn unmeasured_kafka(run: &Run) -> Option<KafkaCost> {
 
 /// The parts of the cheapest run's bill, and the range up to the dearest run's.
 fn store_bar(group: &RunGroup) -> Option<Bar> {
-    let cost_of = |run: &Run| MonthlyCost::of_run(run.step);
+    let cost_of = |run: &&Run| run.cost.clone();
     let runs = group.runs.iter();
     let cheapest = runs.min_by(|a, b| cost_of(a).low_usd.total_cmp(&cost_of(b).low_usd))?;
     let costs = group.runs.iter().map(cost_of);
@@ -132,7 +136,7 @@ fn store_bar(group: &RunGroup) -> Option<Bar> {
         return None;
     }
 
-    let step = cheapest.step;
+    let step = &cheapest.measured;
     let storage_usd = match step.bill {
         Some(bill) => bill.parts.storage,
         None => step.cost.storage_usd_per_month,

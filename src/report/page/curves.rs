@@ -2,13 +2,13 @@
 
 use super::PageError;
 use super::chart::ConfidenceInterval;
-use crate::analysis::{RunResult, Sweep};
-use crate::files::latencies_of_log;
-use crate::input;
-use crate::measure::{Latencies, Percentiles};
-use crate::model::assertion::Assertion;
-use crate::model::result::Outcome;
-use crate::model::units::Rate;
+use crate::base::input;
+use crate::base::measure::{Latencies, Percentiles};
+use crate::base::units::Rate;
+use crate::judge::{Run, Sweep};
+use crate::results::files::latencies_of_log;
+use crate::results::result::Outcome;
+use crate::spec::assertion::Assertion;
 
 const PERCENTILES: &str = "10,25,50,75,90,95,98,99,99.5,99.8,99.9,99.95,99.99,99.999";
 
@@ -88,12 +88,12 @@ impl<'a> Curves<'a> {
         let mut curves = Vec::new();
         for (sweep_index, sweep) in sweeps.iter().enumerate() {
             for rate in &sweep.rates {
-                if rate.result.verdict.outcome == Outcome::Collapsed {
+                if rate.measured.verdict.outcome == Outcome::Collapsed {
                     continue;
                 }
                 curves.push(Curve {
                     sweep_index,
-                    rate: rate.result.rate,
+                    rate: rate.rate(),
                     points: read_points(rate, &percentiles)?,
                 });
             }
@@ -107,20 +107,20 @@ impl<'a> Curves<'a> {
 
     pub(super) fn reading(&self, sweep_index: usize, rate: Rate, percentile: f64) -> Reading {
         let sweep = &self.sweeps[sweep_index];
-        let Some(step) = sweep.step(rate) else {
+        let Some(run) = sweep.run_at(rate) else {
             return Reading::default();
         };
         let ms = self
             .curve(sweep_index, rate)
             .and_then(|curve| curve.ms(percentile));
-        let interval_ms = match step.bounds(percentile) {
+        let interval_ms = match run.measured.bounds(percentile) {
             Some(bounds) if ms.is_some() && bounds.low_us > 0 => Some(ConfidenceInterval {
                 low: bounds.low_us as f64 / 1e3,
                 high: bounds.high_us.map(|us| us as f64 / 1e3),
             }),
             _ => None,
         };
-        let floor_seconds = sweep.context.floor_seconds(step, percentile);
+        let floor_seconds = run.floor_seconds(percentile);
         Reading {
             ms,
             interval_ms,
@@ -153,7 +153,7 @@ impl<'a> Curves<'a> {
 fn main_percentile(sweeps: &[Sweep], curves: &[Curve]) -> f64 {
     let highest_limited = sweeps
         .iter()
-        .flat_map(|sweep| &sweep.context.objective)
+        .flat_map(|sweep| sweep.objective())
         .filter_map(Assertion::percentile)
         .reduce(f64::max);
     if let Some(percentile) = highest_limited {
@@ -164,9 +164,9 @@ fn main_percentile(sweeps: &[Sweep], curves: &[Curve]) -> f64 {
 }
 
 /// Reads `percentiles` from a rate's interval log, and adds the percentiles that the user chose.
-fn read_points(rate: &RunResult, percentiles: &Percentiles) -> Result<Vec<Point>, PageError> {
+fn read_points(rate: &Run, percentiles: &Percentiles) -> Result<Vec<Point>, PageError> {
     let mut values = percentiles.of(&read_log(rate)?);
-    values.extend_from_slice(&rate.result.consumer.percentiles);
+    values.extend_from_slice(&rate.measured.consumer.percentiles);
     values.retain(|value| value.supported);
     let points = values.iter().map(|value| Point {
         percentile: value.percentile,
@@ -175,9 +175,9 @@ fn read_points(rate: &RunResult, percentiles: &Percentiles) -> Result<Vec<Point>
     Ok(points.collect())
 }
 
-fn read_log(rate: &RunResult) -> Result<Latencies, PageError> {
+fn read_log(rate: &Run) -> Result<Latencies, PageError> {
     let file = rate.file_with_extension("hlog");
     let name = file.display().to_string();
-    let log = input::read_result(&file).map_err(|cause| PageError::Io { file, cause })?;
+    let log = input::read_log(&file).map_err(|cause| PageError::Io { file, cause })?;
     Ok(latencies_of_log(&name, &log)?)
 }

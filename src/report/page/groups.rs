@@ -2,15 +2,9 @@
 
 use super::chart::colour;
 use super::charts::all_rates;
-use crate::analysis::{Kind, ResultSet, RunContext, Sweep};
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
-use crate::model::variant::distinct;
-
-pub(super) struct Run<'a> {
-    pub(super) step: &'a StepReport,
-    pub(super) context: &'a RunContext,
-}
+use crate::base::units::Rate;
+use crate::judge::{Kind, ResultSet, Run};
+use crate::spec::variant::distinct;
 
 /// One run, or the repetitions of a run.
 pub(super) struct RunGroup<'a> {
@@ -18,7 +12,7 @@ pub(super) struct RunGroup<'a> {
     pub(super) rate: Rate,
     /// The colour that the runs have in the other charts; `None` if all runs share it.
     pub(super) colour: Option<usize>,
-    pub(super) runs: Vec<Run<'a>>,
+    pub(super) runs: Vec<&'a Run>,
 }
 
 /// The groups of all runs, lowest rate first.
@@ -34,7 +28,10 @@ pub(super) fn run_groups(results: &ResultSet) -> Vec<RunGroup<'_>> {
     let mut groups = Vec::new();
     for &rate in &rates {
         for set in &sets {
-            let runs = runs_at(set, rate);
+            let runs = set
+                .iter()
+                .filter_map(|sweep| sweep.run_at(rate))
+                .collect::<Vec<_>>();
             if runs.is_empty() {
                 continue;
             }
@@ -59,15 +56,4 @@ pub(super) fn run_groups(results: &ResultSet) -> Vec<RunGroup<'_>> {
         }
     }
     groups
-}
-
-fn runs_at(sweeps: &[Sweep], rate: Rate) -> Vec<Run<'_>> {
-    let mut runs = Vec::new();
-    for sweep in sweeps {
-        if let Some(step) = sweep.step(rate) {
-            let context = &sweep.context;
-            runs.push(Run { step, context });
-        }
-    }
-    runs
 }

@@ -1,25 +1,27 @@
 //! The large chart that a report opens with. It is chosen to show why the verdict holds.
 
-use super::PageError;
 use super::axis::{Scale, percentile_x};
-use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Pin, PinKind, Place, colour};
+use super::candidates::cost_against_latency;
+use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Place, colour};
 use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
 use super::costs::cost_assumptions;
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, add_broker_price, cost_limits, latency_limits};
+use super::pins::{PinRequest, add_pin};
 use super::timelines::Timelines;
 use super::variants::latency_over_option;
-use crate::analysis::{Answer, Decision, Kind, ResultSet, RunVerdict, Sweep};
-use crate::cost::{Deployment, MonthlyCost};
-use crate::model::amounts::{latency, three_digits};
-use crate::model::result::Outcome;
-use crate::model::units::Rate;
+use crate::base::amounts::{latency, three_digits};
+use crate::base::units::Rate;
+use crate::judge::{Kind, ResultSet, Sweep};
+use crate::report::answer::Answer;
+use crate::results::result::Outcome;
 
 /// What the chart draws the latency against.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum LeadKind {
     OverRates,
     OverCost,
+    ByCandidate,
     ByRun,
     ByVariant,
     OverTime,
@@ -30,6 +32,7 @@ impl LeadKind {
     pub(super) fn choose(results: &ResultSet, answer: &Answer, curves: &Curves) -> Self {
         match results.kind {
             _ if all_rates(curves.sweeps).len() > 1 => Self::OverRates,
+            _ if results.conclusion.choice.is_some() => Self::ByCandidate,
             Kind::Tuning => Self::OverCost,
             Kind::Runs | Kind::Comparison(_) => Self::ByRun,
             Kind::Variants => Self::ByVariant,
@@ -38,21 +41,17 @@ impl LeadKind {
         }
     }
 
-    pub(super) fn chart(
-        self,
-        results: &ResultSet,
-        answer: &Answer,
-        curves: &Curves,
-    ) -> Result<Chart, PageError> {
+    pub(super) fn chart(self, results: &ResultSet, answer: &Answer, curves: &Curves) -> Chart {
         let rate = answer.rate;
-        Ok(match self {
+        match self {
             Self::OverRates => over_rates(curves, answer),
             Self::OverCost => trade_off(curves, rate, results.conclusion.winner()),
+            Self::ByCandidate => cost_against_latency(curves, rate, results.conclusion.pick()),
             Self::ByRun => by_run(curves, rate),
             Self::ByVariant => latency_over_option(curves, rate),
-            Self::OverTime => over_time(curves.sweeps, rate)?,
+            Self::OverTime => over_time(curves.sweeps, rate),
             Self::ByPercentile => by_percentile(curves, rate),
-        })
+        }
     }
 }
 
@@ -62,64 +61,20 @@ fn is_single_unsteady_run(curves: &Curves, rate: Rate) -> bool {
     let [sweep] = curves.sweeps else {
         return false;
     };
-    let is_sustained = sweep.first().verdict.outcome == Outcome::Sustained;
+    let is_sustained = sweep.first().outcome() == Outcome::Sustained;
     !is_sustained || curves.main_reading(0, rate).ms.is_none()
-}
-
-/// A request to mark the main percentile of one rate in a chart.
-struct PinRequest {
-    sweep_index: usize,
-    rate: Rate,
-    x: f64,
-    /// Whether the answer is about this point.
-    is_chosen: bool,
-    /// Whether the chart shows the cost too, so that a pin can stand for the whole objective.
-    has_cost_axis: bool,
-    label: Option<String>,
-}
-
-/// Adds a pin that shows whether a point meets its limit. A point without a limit wasn't judged, so
-/// its pin is plain. A rate whose latency is unknown gets a pin only if it fails.
-fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
-    let sweep = &curves.sweeps[request.sweep_index];
-    let Some(step) = sweep.step(request.rate) else {
-        return;
-    };
-    let ms = curves.main_reading(request.sweep_index, request.rate).ms;
-    let assessment = sweep.context.assess(step);
-    let decision = if request.has_cost_axis {
-        Some(assessment.decision())
-    } else {
-        assessment.decision_on_percentile(curves.main_percentile)
-    };
-    let kind = match decision {
-        // The line already shows that the rate was not sustained.
-        _ if step.verdict.outcome != Outcome::Sustained => PinKind::Plain,
-        Some(Decision::Missed) => PinKind::Failed,
-        _ if ms.is_none() => return,
-        _ if matches!(RunVerdict::of(step), RunVerdict::Undecided(_)) => PinKind::Undecided,
-        Some(Decision::Met) if request.is_chosen && assessment.passes() => PinKind::Chosen,
-        Some(Decision::Undecided) => PinKind::Undecided,
-        _ => PinKind::Plain,
-    };
-    chart.pins.push(Pin {
-        x: request.x,
-        y: ms,
-        label: request.label.unwrap_or_default(),
-        kind,
-    });
 }
 
 fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
     let mut chart = latency_over_rates(curves);
     for (sweep_index, sweep) in curves.sweeps.iter().enumerate() {
-        for step in sweep.steps() {
+        for run in sweep.runs() {
             let request = PinRequest {
                 has_cost_axis: false,
                 sweep_index,
-                rate: step.rate,
-                x: step.rate.per_second(),
-                is_chosen: step.rate == answer.rate && !answer.costs_more(),
+                rate: run.rate(),
+                x: run.rate().per_second(),
+                is_chosen: run.rate() == answer.rate && !answer.costs_more(),
                 label: None,
             };
             add_pin(&mut chart, curves, request);
@@ -129,10 +84,10 @@ fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
 }
 
 /// The timeline of the only rate in `sweeps`.
-fn over_time(sweeps: &[Sweep], answer_rate: Rate) -> Result<Chart, PageError> {
-    let mut chart = Timelines::read(sweeps, ShownRates::All)?.percentiles_chart();
+fn over_time(sweeps: &[Sweep], answer_rate: Rate) -> Chart {
+    let mut chart = Timelines::read(sweeps, ShownRates::All).percentiles_chart();
     chart.limits = latency_limits(sweeps, ShownRates::Only(answer_rate));
-    Ok(chart)
+    chart
 }
 
 fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
@@ -173,7 +128,7 @@ impl Trial<'_> {
         let name = format!(
             "{} ({})",
             three_digits(self.cost),
-            self.sweep.context.commits_name()
+            self.sweep.info().commits_name()
         );
         Place::new(self.cost, &name)
     }
@@ -215,7 +170,7 @@ fn trade_off(curves: &Curves, rate: Rate, winner: Option<usize>) -> Chart {
 
 fn has_priced_requests(sweeps: &[Sweep]) -> bool {
     sweeps.iter().all(|sweep| {
-        sweep.context.shows_dollars() && sweep.first().cost.requests_usd_per_month > 0.0
+        sweep.first().shows_dollars && sweep.first().measured.cost.requests_usd_per_month > 0.0
     })
 }
 
@@ -225,11 +180,10 @@ fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
     let mut trials = Vec::new();
     for (sweep_index, sweep) in sweeps.iter().enumerate() {
         let cost = if is_priced {
-            MonthlyCost::of_run(sweep.first()).ranked_usd()
+            sweep.first().cost.ranked_usd()
         } else {
-            Deployment::new(sweep.info())
-                .measured_load(sweep.first())
-                .requests()
+            let run = sweep.first();
+            run.deployment.measured_load(&run.measured).requests()
         };
         trials.push(Trial {
             sweep_index,
@@ -244,7 +198,8 @@ fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
 /// Adds a line for the trials without group commit, a line for the trials with it, and the floor.
 fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Rate) {
     for (has_group_commit, suffix) in [(false, ""), (true, " with group commit")] {
-        let is_on_line = |trial: &Trial| trial.sweep.context.has_group_commit() == has_group_commit;
+        let is_on_line =
+            |trial: &Trial| trial.sweep.info().spec.has_group_commit() == has_group_commit;
         if !trials.iter().any(is_on_line) {
             continue;
         }
@@ -284,14 +239,14 @@ fn add_trial_pins(
     for trial in trials {
         // Two trials with the same commit interval lie close together, so only one gets a label:
         // the winner, or else the costlier.
-        let context = &trial.sweep.context;
-        let twins = trials
-            .iter()
-            .filter(|other| other.sweep.context.commit_interval() == context.commit_interval());
+        let twins = trials.iter().filter(|other| {
+            other.sweep.info().spec.commit_interval() == trial.sweep.info().spec.commit_interval()
+        });
         let labelled = twins
             .map(|twin| twin.sweep_index)
             .max_by_key(|&index| winner == Some(index));
-        let label = (labelled == Some(trial.sweep_index)).then(|| context.commits_name());
+        let label =
+            (labelled == Some(trial.sweep_index)).then(|| trial.sweep.info().commits_name());
 
         let request = PinRequest {
             has_cost_axis: true,

@@ -1,10 +1,10 @@
 //! The limits that are drawn across a chart: the objective, and the price of a broker.
 
 use super::chart::Limit;
-use crate::analysis::Sweep;
-use crate::model::amounts::dollars;
-use crate::model::assertion::Assertion;
-use crate::model::units::Rate;
+use crate::base::amounts::dollars;
+use crate::base::units::Rate;
+use crate::judge::Sweep;
+use crate::spec::assertion::Assertion;
 
 /// The rates that a chart shows. A limit is drawn only if it applies to all of them.
 #[derive(Clone, Copy)]
@@ -38,7 +38,7 @@ pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
 pub(super) fn add_broker_price(limits: &mut Vec<Limit>, sweeps: &[Sweep]) {
     let Some(broker_usd) = sweeps
         .iter()
-        .find_map(|sweep| sweep.context.kafka_side.given_usd)
+        .find_map(|sweep| sweep.first().kafka_side.given_usd)
     else {
         return;
     };
@@ -61,7 +61,7 @@ fn objective_limits(
     max_of: fn(&Assertion) -> Option<f64>,
 ) -> Vec<Limit> {
     let mut limits = Vec::new();
-    for condition in sweeps.iter().flat_map(|sweep| &sweep.context.objective) {
+    for condition in sweeps.iter().flat_map(|sweep| sweep.objective()) {
         let applies = match rates {
             ShownRates::All => condition.applies_to_all_rates(),
             ShownRates::Only(rate) => condition.applies_to(rate),

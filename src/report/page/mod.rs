@@ -7,6 +7,7 @@
 mod appendix;
 mod axis;
 mod bars;
+mod candidates;
 mod caption;
 mod chart;
 mod charts;
@@ -17,6 +18,7 @@ mod lead;
 mod limits;
 mod opening;
 mod palette;
+mod pins;
 mod plan;
 mod prose;
 mod quality;
@@ -33,8 +35,9 @@ use std::path::PathBuf;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::findings::baseline_sections;
-use crate::analysis::{Answer, ReadError, ResultSet};
-use crate::files::SumError;
+use crate::judge::ResultSet;
+use crate::report::answer::Answer;
+use crate::results::files::SumError;
 use caption::Caption;
 use curves::Curves;
 use lead::LeadKind;
@@ -53,8 +56,6 @@ pub(crate) enum PageError {
     #[error(transparent)]
     IntervalLog(#[from] SumError),
     #[error("{0}")]
-    Timeline(ReadError),
-    #[error("{0}")]
     Percentiles(String),
 }
 
@@ -64,7 +65,7 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
     let curves = Curves::read(sweeps)?;
     let caption = Caption::new(results);
     let lead_kind = LeadKind::choose(results, answer, &curves);
-    let lead_chart = lead_kind.chart(results, answer, &curves)?;
+    let lead_chart = lead_kind.chart(results, answer, &curves);
     let percentiles = (lead_kind != LeadKind::ByPercentile)
         .then(|| charts::latency_by_percentile(&curves, answer.rate));
 
@@ -78,8 +79,8 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
                     (baselines(results))
                     (stages::section(results))
                     (costs::section(results))
-                    (timelines::section(sweeps, lead_kind, &caption)?)
-                    (appendix::appendix(results, answer, percentiles.as_ref(), &caption)?)
+                    (timelines::section(sweeps, lead_kind, &caption))
+                    (appendix::appendix(results, answer, percentiles.as_ref(), &caption))
                 }
                 (footer())
                 script { (PreEscaped(include_str!("hover.js"))) }
@@ -94,7 +95,7 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
 pub(crate) fn picture(results: &ResultSet, answer: &Answer) -> Result<String, PageError> {
     let curves = Curves::read(&results.sweeps)?;
     let lead_kind = LeadKind::choose(results, answer, &curves);
-    let chart = lead_kind.chart(results, answer, &curves)?;
+    let chart = lead_kind.chart(results, answer, &curves);
     Ok(chart.picture(&Caption::new(results)))
 }
 

@@ -7,7 +7,8 @@ use maud::{Markup, html};
 
 use super::prose::{list, prose};
 use super::tables::with_tone;
-use crate::analysis::{Answer, Content, Detail, Kind, ResultSet, Table, Tone};
+use crate::judge::{Kind, ResultSet};
+use crate::report::answer::{Answer, Content, Detail, Table, Tone};
 
 pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
     let sentences = answer.sentences_beside_costs();
@@ -17,8 +18,12 @@ pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> M
         div.opening {
             (chart)
             div {
-                // The cost has a chart of its own.
-                (answer_table(&answer.table.without_cost()))
+                @if results.conclusion.choice.is_some() {
+                    (answer_table(&answer.table))
+                } @else {
+                    // The cost has a chart of its own.
+                    (answer_table(&answer.table.without_cost()))
+                }
                 (list(sentences.caveats.iter().chain(&sentences.remarks).chain(notes)))
             }
         }
@@ -39,7 +44,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
     let servers: BTreeSet<_> = results
         .sweeps
         .iter()
-        .filter_map(|sweep| sweep.first().producer.store_server.as_ref())
+        .filter_map(|sweep| sweep.first().measured.producer.store_server.as_ref())
         .filter(|server| !answer.measured.contains(server.as_str()))
         .collect();
     html! {
@@ -107,7 +112,10 @@ fn body_row(table: &Table, row: usize) -> Markup {
 /// Whether the cells of a column may take several lines.
 fn may_wrap(table: &Table, index: usize) -> bool {
     let content = table.columns[index].content;
-    matches!(content, Content::Verdict | Content::Objective)
+    matches!(
+        content,
+        Content::Verdict | Content::Objective | Content::Cost
+    )
 }
 
 /// Whether a phone hides this column. The first column always stays, because it names the rows.

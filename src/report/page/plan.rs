@@ -5,10 +5,10 @@ use super::caption::Caption;
 use super::chart::{
     AxisUnit, COLOURS, Chart, Dash, FIRST_COLOUR, Limit, Line, Pin, PinKind, Place,
 };
-use crate::analysis::{PlanAnswer, PlannedRate};
+use crate::base::amounts::dollars;
+use crate::base::units::Rate;
 use crate::cost::{ClusterName, CostComparison};
-use crate::model::amounts::dollars;
-use crate::model::units::Rate;
+use crate::report::answer::{PlanAnswer, PlannedRate};
 
 /// The chart reaches this factor beyond the user's topic and the break-evens.
 const MARGIN: f64 = 10.0;

@@ -7,11 +7,11 @@ use super::axis::number;
 use super::bars::{Bar, BarChart, Part};
 use super::chart::AxisUnit;
 use super::groups::{RunGroup, run_groups};
-use crate::analysis::{ResultSet, Sweep};
-use crate::measure::Stage;
-use crate::model::amounts::latency;
-use crate::model::result::{Outcome, StepReport};
-use crate::output::cells::{UNKNOWN, stage_summary};
+use crate::base::amounts::latency;
+use crate::base::measure::Stage;
+use crate::judge::{ResultSet, Run, Sweep};
+use crate::report::cells::{UNKNOWN, stage_summary};
+use crate::results::result::{Outcome, StepReport};
 
 /// The parts of a bar. The last one is for a run whose stages weren't measured, such as Kafka's.
 const PART_NAMES: [&str; 6] = [
@@ -40,7 +40,7 @@ const ABOUT_TABLE: &str = "\
 
 /// The section on the stages. It is empty if no stage was measured.
 pub(super) fn section(results: &ResultSet) -> Markup {
-    if !results.sweeps.iter().flat_map(Sweep::steps).any(has_stages) {
+    if !results.sweeps.iter().flat_map(Sweep::runs).any(has_stages) {
         return html! {};
     }
     let chart = BarChart {
@@ -59,7 +59,7 @@ pub(super) fn section(results: &ResultSet) -> Markup {
 
 /// The mean time of every stage of every run. It is empty if no stage was measured.
 pub(super) fn table(sweeps: &[Sweep]) -> Markup {
-    if !sweeps.iter().flat_map(Sweep::steps).any(has_stages) {
+    if !sweeps.iter().flat_map(Sweep::runs).any(has_stages) {
         return html! {};
     }
     html! {
@@ -70,8 +70,8 @@ pub(super) fn table(sweeps: &[Sweep]) -> Markup {
                 thead { (header_row()) }
                 tbody {
                     @for sweep in sweeps {
-                        @for step in sweep.steps().filter(|step| has_stages(step)) {
-                            (row(sweeps, sweep, step))
+                        @for run in sweep.runs().filter(|run| has_stages(run)) {
+                            (row(sweeps, sweep, run))
                         }
                     }
                 }
@@ -80,8 +80,8 @@ pub(super) fn table(sweeps: &[Sweep]) -> Markup {
     }
 }
 
-fn has_stages(step: &StepReport) -> bool {
-    mean_us(step, Stage::VARIANTS) > 0.0
+fn has_stages(run: &Run) -> bool {
+    mean_us(&run.measured, Stage::VARIANTS) > 0.0
 }
 
 /// The mean time that a message of a run has spent in these stages together.
@@ -103,16 +103,16 @@ fn mean_latency_us(step: &StepReport) -> f64 {
 
 /// The stages of the fastest run, and the range up to the slowest; `None` if nothing was measured.
 fn bar(group: &RunGroup) -> Option<Bar> {
-    let mut steps: Vec<_> = group.runs.iter().map(|run| run.step).collect();
-    steps.retain(|step| mean_latency_us(step) > 0.0);
-    steps.sort_by(|a, b| mean_latency_us(a).total_cmp(&mean_latency_us(b)));
-    let fastest = steps.first()?;
-    let slowest = steps.last()?;
-    let high_us = mean_latency_us(slowest);
+    let mut runs = group.runs.clone();
+    runs.retain(|run| mean_latency_us(&run.measured) > 0.0);
+    runs.sort_by(|a, b| mean_latency_us(&a.measured).total_cmp(&mean_latency_us(&b.measured)));
+    let fastest = runs.first()?;
+    let slowest = runs.last()?;
+    let high_us = mean_latency_us(&slowest.measured);
 
-    let mut label = mean_in_words(fastest);
-    if label != mean_in_words(slowest) {
-        label += &format!(" to {}", mean_in_words(slowest));
+    let mut label = mean_in_words(&fastest.measured);
+    if label != mean_in_words(&slowest.measured) {
+        label += &format!(" to {}", mean_in_words(&slowest.measured));
     }
     Some(Bar {
         name: group.name.clone(),
@@ -120,9 +120,7 @@ fn bar(group: &RunGroup) -> Option<Bar> {
         parts: parts(fastest),
         high: high_us / 1e3,
         label,
-        is_overloaded: steps
-            .iter()
-            .any(|step| step.verdict.outcome != Outcome::Sustained),
+        is_overloaded: runs.iter().any(|run| run.outcome() != Outcome::Sustained),
     })
 }
 
@@ -139,9 +137,9 @@ fn mean_in_words(step: &StepReport) -> String {
 }
 
 /// Divides a run's mean latency among its stages.
-fn parts(step: &StepReport) -> Vec<Part> {
-    let whole_ms = mean_latency_us(step) / 1e3;
-    if !has_stages(step) {
+fn parts(run: &Run) -> Vec<Part> {
+    let whole_ms = mean_latency_us(&run.measured) / 1e3;
+    if !has_stages(run) {
         return vec![Part {
             index: PART_STAGES.len(),
             amount: whole_ms,
@@ -149,7 +147,7 @@ fn parts(step: &StepReport) -> Vec<Part> {
     }
     let mut parts = Vec::new();
     for (index, stages) in PART_STAGES.iter().enumerate() {
-        let share = mean_us(step, stages) / mean_us(step, Stage::VARIANTS);
+        let share = mean_us(&run.measured, stages) / mean_us(&run.measured, Stage::VARIANTS);
         parts.push(Part {
             index,
             amount: share * whole_ms,
@@ -171,15 +169,15 @@ fn header_row() -> Markup {
     }
 }
 
-fn row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Markup {
-    let floor_ms = sweep.context.mean_floor_us(step).map(|us| number(us / 1e3));
+fn row(sweeps: &[Sweep], sweep: &Sweep, run: &Run) -> Markup {
+    let floor_ms = run.mean_floor_us().map(|us| number(us / 1e3));
     html! {
         tr {
-            th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
-            td { (number(mean_latency_us(step) / 1e3)) }
+            th scope="row" { (sweep.name_of_run(sweeps, run.rate())) }
+            td { (number(mean_latency_us(&run.measured) / 1e3)) }
             td { (floor_ms.unwrap_or_default()) }
             @for &stage in Stage::VARIANTS {
-                @if let Some(summary) = stage_summary(step, stage) {
+                @if let Some(summary) = stage_summary(&run.measured, stage) {
                     td { (number(summary.mean_us / 1e3)) }
                 } @else {
                     // Results of older releases don't record every stage.

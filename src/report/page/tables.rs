@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 
 use super::prose::prose;
-use crate::analysis::{RunResult, Sweep, Tone};
-use crate::model::events::{ConsumerSummary, Purpose};
-use crate::model::record::ComparedFigure;
-use crate::model::result::StepReport;
-use crate::model::units::grouped;
-use crate::output::cells::{Percentile, UNKNOWN, attempts_of_both_roles, percentile_ms};
-use crate::output::findings::{comparison_rows, comparison_tones, start_row};
-use crate::output::table::{Row, column_names};
+use crate::base::units::grouped;
+use crate::judge::{Run, Sweep};
+use crate::report::answer::Tone;
+use crate::report::cells::{Percentile, UNKNOWN, attempts_of_both_roles, percentile_ms};
+use crate::report::findings::{comparison_rows, comparison_tones, start_row};
+use crate::report::table::{Row, column_names};
+use crate::results::events::{ConsumerSummary, Purpose};
+use crate::results::record::ComparedFigure;
+use crate::results::result::StepReport;
 
 const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
     ("data PUT", Purpose::DataPut),
@@ -45,9 +46,9 @@ pub(super) fn with_tone(text: &str, tone: Option<Tone>) -> Markup {
 pub(super) fn integrity(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
-        for step in sweep.steps() {
-            let mut row = start_row(sweeps, sweep, step);
-            row.extend(integrity_cells(step));
+        for run in sweep.runs() {
+            let mut row = start_row(sweeps, sweep, &run.measured);
+            row.extend(integrity_cells(&run.measured));
             rows.push(row);
         }
     }
@@ -60,7 +61,7 @@ fn integrity_cells(step: &StepReport) -> Row {
         ("planned", grouped(step.producer.planned)),
         ("committed", grouped(step.producer.committed)),
         ("received", grouped(consumer.received)),
-        ("lost", grouped(consumer.lost())),
+        ("lost", consumer.lost_in_words()),
         ("duplicated", grouped(consumer.integrity.duplicated())),
         ("out of order", grouped(consumer.integrity.out_of_order())),
         ("unreadable", grouped(consumer.unreadable)),
@@ -71,9 +72,12 @@ fn integrity_cells(step: &StepReport) -> Row {
 pub(super) fn subscriptions(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
-        for step in sweep.steps().filter(|step| step.subscriptions.len() > 1) {
-            for subscription in &step.subscriptions {
-                let mut row = start_row(sweeps, sweep, step);
+        for run in sweep
+            .runs()
+            .filter(|run| run.measured.subscriptions.len() > 1)
+        {
+            for subscription in &run.measured.subscriptions {
+                let mut row = start_row(sweeps, sweep, &run.measured);
                 row.push(("subscription", subscription.name.to_string()));
                 row.extend(subscription_cells(&subscription.summary));
                 rows.push(row);
@@ -88,7 +92,7 @@ fn subscription_cells(summary: &ConsumerSummary) -> Row {
     let p99 = percentile_ms(summary.latency.as_ref(), Percentile::P99);
     vec![
         ("received", grouped(summary.received)),
-        ("lost", grouped(summary.lost())),
+        ("lost", summary.lost_in_words()),
         ("duplicated", grouped(summary.integrity.duplicated())),
         ("p50 ms", p50.unwrap_or_default()),
         ("p99 ms", p99.unwrap_or_default()),
@@ -99,8 +103,8 @@ fn subscription_cells(summary: &ConsumerSummary) -> Row {
 pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
-        for rate in sweep.rates.iter().filter(|rate| rate.result.has_store()) {
-            let mut row = start_row(sweeps, sweep, &rate.result);
+        for rate in sweep.rates.iter().filter(|rate| rate.measured.has_store()) {
+            let mut row = start_row(sweeps, sweep, &rate.measured);
             row.extend(request_cells(rate));
             rows.push(row);
         }
@@ -108,8 +112,8 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
     titled("Requests", &rows)
 }
 
-fn request_cells(rate: &RunResult) -> Row {
-    let step = &rate.result;
+fn request_cells(rate: &Run) -> Row {
+    let step = &rate.measured;
     let mut row = Row::new();
     for (name, purpose) in REQUEST_COLUMNS {
         row.push((name, grouped(attempts_of_both_roles(step, purpose))));
@@ -136,7 +140,7 @@ fn request_cells(rate: &RunResult) -> Row {
 pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
-        let Some(fleet) = &sweep.first().fleet else {
+        let Some(fleet) = &sweep.first().measured.fleet else {
             continue;
         };
         for worker in &fleet.hosts {

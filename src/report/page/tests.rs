@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::measure::Stage;
-use crate::model::result::Outcome;
+use crate::base::measure::Stage;
+use crate::judge::Run;
+use crate::results::result::Outcome;
 
 /// The rates 10,000, 130,000 and 250,000 on MinIO (`delta`), or also on Kafka (`.`).
 fn reference(directory: &str) -> ResultSet {
@@ -15,6 +16,18 @@ fn reference(directory: &str) -> ResultSet {
 
 fn picture_of(results: &ResultSet) -> String {
     picture(results, &results.answer().unwrap()).unwrap()
+}
+
+/// Judges a run whose measurements a test has changed.
+fn judge_again(run: &mut Run) {
+    let file = run.file.clone();
+    *run = Run::just_measured(&run.info, run.measured.clone());
+    run.file = file;
+}
+
+fn set_outcome(run: &mut Run, outcome: Outcome) {
+    run.measured.verdict.outcome = outcome;
+    judge_again(run);
 }
 
 /// Each part of `text` from a `start` to the next `end`.
@@ -55,7 +68,7 @@ fn a_picture_has_both_percentiles_of_each_side_and_says_what_was_measured() {
 #[test]
 fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
     let mut results = reference("delta");
-    for bounds in &mut results.sweeps[0].rates[1].result.confidence_intervals {
+    for bounds in &mut results.sweeps[0].rates[1].measured.confidence_intervals {
         bounds.high_us = None;
     }
     let svg = picture_of(&results);
@@ -72,8 +85,8 @@ fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
 fn a_rate_that_is_not_sustained_has_a_cross_and_no_figure() {
     let mut results = reference("delta");
     let rates = &mut results.sweeps[0].rates;
-    rates[1].result.verdict.outcome = Outcome::Collapsed;
-    rates[2].result.verdict.outcome = Outcome::Degrading;
+    set_outcome(&mut rates[1], Outcome::Collapsed);
+    set_outcome(&mut rates[2], Outcome::Degrading);
     let svg = picture_of(&results);
     assert_has(
         &svg,
@@ -96,12 +109,13 @@ fn a_rate_that_is_not_sustained_has_a_cross_and_no_figure() {
 #[test]
 fn a_picture_says_what_makes_its_figures_doubtful() {
     let mut results = reference(".");
-    results.conclusion.unfinished =
-        Some(crate::analysis::results::experiment::Unfinished::Interrupted);
+    results.conclusion.unfinished = Some(crate::results::experiment::Unfinished::Interrupted);
     let rates = &mut results.sweeps[0].rates;
-    rates[0].result.tentative = true;
+    rates[0].measured.tentative = true;
     rates[0].info.environment.build_profile = "debug".to_owned();
-    rates[2].result.verdict.harness_bound = true;
+    rates[2].measured.verdict.harness_bound = true;
+    judge_again(&mut rates[0]);
+    judge_again(&mut rates[2]);
     let phrases = [
         "Partial",
         "grows: 10,000/s (MinIO)",
@@ -115,7 +129,7 @@ fn a_picture_says_what_makes_its_figures_doubtful() {
 fn a_picture_says_which_percentiles_have_too_few_messages() {
     let mut results = reference("delta");
     for (rate, count) in results.sweeps[0].rates.iter_mut().zip([10, 500]) {
-        rate.result.consumer.latency.as_mut().unwrap().count = count;
+        rate.measured.consumer.latency.as_mut().unwrap().count = count;
     }
     assert_has(
         &picture_of(&results),
@@ -139,7 +153,7 @@ fn a_name_can_not_break_a_picture() {
 fn each_rate_has_its_own_marker_and_colour() {
     let results = reference("delta");
     let curves = Curves::read(&results.sweeps).unwrap();
-    let chart = charts::latency_by_percentile(&curves, results.sweeps[0].first().rate);
+    let chart = charts::latency_by_percentile(&curves, results.sweeps[0].first().rate());
     let svg = chart.picture(&Caption::new(&results));
 
     let shapes = BTreeSet::from_iter(between(&svg, "class=\"marker\" d=\"", "\""));
@@ -177,7 +191,7 @@ fn bar_lengths(section: &str) -> Vec<f64> {
 
 fn set_means(results: &mut ResultSet, means_ms: [f64; 3]) {
     for (rate, ms) in results.sweeps[0].rates.iter_mut().zip(means_ms) {
-        rate.result.consumer.latency.as_mut().unwrap().mean_us = ms * 1e3;
+        rate.measured.consumer.latency.as_mut().unwrap().mean_us = ms * 1e3;
     }
 }
 
@@ -212,7 +226,7 @@ fn the_timeline_beside_kafka_has_a_point_for_each_second() {
 #[test]
 fn the_backlog_is_unfolded_if_it_grew() {
     let mut results = reference("delta");
-    results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Degrading;
+    set_outcome(&mut results.sweeps[0].rates[2], Outcome::Degrading);
 
     assert_has(unfolded(&page_of(&results)), &["Backlog of sent messages"]);
 }
@@ -234,7 +248,7 @@ fn the_length_of_a_bar_is_its_mean_latency() {
 fn an_overloaded_run_breaks_its_bar_and_flattens_no_other() {
     let mut results = reference("delta");
     set_means(&mut results, [40.0, 80.0, 6_440.0]);
-    results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Degrading;
+    set_outcome(&mut results.sweeps[0].rates[2], Outcome::Degrading);
 
     let html = stages::section(&results).into_string();
 
@@ -250,7 +264,7 @@ fn an_overloaded_run_breaks_its_bar_and_flattens_no_other() {
 fn the_mean_of_a_collapsed_run_is_only_a_lower_bound() {
     let mut results = reference("delta");
     set_means(&mut results, [40.0, 80.0, 90.0]);
-    results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Collapsed;
+    set_outcome(&mut results.sweeps[0].rates[2], Outcome::Collapsed);
 
     let html = stages::section(&results).into_string();
 
@@ -261,9 +275,9 @@ fn the_mean_of_a_collapsed_run_is_only_a_lower_bound() {
 fn a_broken_bar_keeps_the_lengths_of_its_short_stages() {
     let mut results = reference("delta");
     set_means(&mut results, [40.0, 80.0, 9_010.0]);
-    let overloaded = &mut results.sweeps[0].rates[2].result;
-    overloaded.verdict.outcome = Outcome::Degrading;
-    for summary in &mut overloaded.consumer.stages {
+    let overloaded = &mut results.sweeps[0].rates[2];
+    set_outcome(overloaded, Outcome::Degrading);
+    for summary in &mut overloaded.measured.consumer.stages {
         summary.mean_us = match summary.stage {
             Stage::Sealed => 10_000.0,
             Stage::Stored => 3_000_000.0,
@@ -308,10 +322,10 @@ fn an_overloaded_run_stays_out_of_the_range_of_the_others() {
     let rates = &mut results.sweeps[0].rates;
     for rate in 300_000..300_008 {
         let mut copy = rates[0].clone();
-        copy.result.rate = rate.to_string().parse().unwrap();
+        copy.measured.rate = rate.to_string().parse().unwrap();
         rates.push(copy);
     }
-    rates[10].result.verdict.outcome = Outcome::Degrading;
+    set_outcome(&mut rates[10], Outcome::Degrading);
 
     let html = page_of(&results);
 

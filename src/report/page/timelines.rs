@@ -2,7 +2,6 @@
 
 use maud::{Markup, html};
 
-use super::PageError;
 use super::axis::{Scale, number};
 use super::caption::Caption;
 use super::chart::{AxisUnit, Chart, Line, Mark, Place, colour};
@@ -10,8 +9,13 @@ use super::charts::{all_rates, set_name};
 use super::lead::LeadKind;
 use super::limits::ShownRates;
 use super::palette::{CHECKPOINT, RETENTION, STALL};
-use crate::analysis::{Interval, Sweep};
-use crate::model::result::{Outcome, StepReport};
+use crate::console::terminal::eprint_warning;
+use crate::judge::{Run, Sweep};
+use crate::results::Interval;
+use crate::results::result::Outcome;
+
+const UNREADABLE: &str = "the charts over time leave it out, and need it as s3mq wrote it, with \
+    commas and decimal points";
 
 /// The approximate budget of x positions for all timelines together. It keeps a report of a hundred
 /// rates small enough for e-mail.
@@ -23,44 +27,43 @@ const MIN_PLACES: usize = 150;
 
 /// The section with the latency of all runs over time, unless the page opens with it. The backlog
 /// follows if any run has fallen behind.
-pub(super) fn section(
-    sweeps: &[Sweep],
-    lead: LeadKind,
-    caption: &Caption,
-) -> Result<Markup, PageError> {
-    let timelines = Timelines::read(sweeps, ShownRates::All)?;
+pub(super) fn section(sweeps: &[Sweep], lead: LeadKind, caption: &Caption) -> Markup {
+    let timelines = Timelines::read(sweeps, ShownRates::All);
+    for problem in &timelines.problems {
+        eprint_warning(problem);
+    }
     let mut charts = Vec::new();
     if lead != LeadKind::OverTime {
         charts.push(timelines.tail_chart());
     }
-    if sweeps.iter().flat_map(Sweep::steps).any(has_fallen_behind) {
+    if sweeps.iter().flat_map(Sweep::runs).any(has_fallen_behind) {
         charts.push(timelines.backlog_chart());
     }
-    Ok(html! {
+    html! {
         @if !charts.is_empty() {
             h2 { "Was the run steady?" }
             @for chart in charts {
                 (chart.draw(caption))
             }
         }
-    })
+    }
 }
 
-fn has_fallen_behind(step: &StepReport) -> bool {
-    step.verdict.outcome != Outcome::Sustained || step.consumer.pause.is_some()
+fn has_fallen_behind(run: &Run) -> bool {
+    run.outcome() != Outcome::Sustained || run.measured.consumer.pause.is_some()
 }
 
 /// The latency and the backlog of each rate. Sweeps that have the same rate share its charts.
-pub(super) fn each_run(sweeps: &[Sweep], caption: &Caption) -> Result<Markup, PageError> {
+pub(super) fn each_run(sweeps: &[Sweep], caption: &Caption) -> Markup {
     let mut charts = Vec::new();
     for rate in all_rates(sweeps) {
-        let timelines = Timelines::read(sweeps, ShownRates::Only(rate))?;
+        let timelines = Timelines::read(sweeps, ShownRates::Only(rate));
         for mut chart in [timelines.percentiles_chart(), timelines.backlog_chart()] {
             chart.title += &format!(" at {}/s", rate.grouped());
             charts.push(chart);
         }
     }
-    Ok(html! {
+    html! {
         @for pair in charts.chunks(2) {
             div.charts {
                 @for chart in pair {
@@ -68,29 +71,35 @@ pub(super) fn each_run(sweeps: &[Sweep], caption: &Caption) -> Result<Markup, Pa
                 }
             }
         }
-    })
+    }
 }
 
 /// The timelines of some runs, on one axis of time.
 pub(super) struct Timelines<'a> {
     sweeps: &'a [Sweep],
     timelines: Vec<Timeline<'a>>,
+    /// A line for each timeline that can't be read. Such a timeline has no intervals.
+    problems: Vec<String>,
     buckets: Buckets,
 }
 
 impl<'a> Timelines<'a> {
-    pub(super) fn read(sweeps: &'a [Sweep], rates: ShownRates) -> Result<Self, PageError> {
+    pub(super) fn read(sweeps: &'a [Sweep], rates: ShownRates) -> Self {
         let mut timelines = Vec::new();
+        let mut problems = Vec::new();
         for sweep in sweeps {
             for stored in &sweep.rates {
-                if rates.include(stored.result.rate) {
-                    let mut intervals = stored.timeline().map_err(PageError::Timeline)?;
-                    if sweep.context.warmup_seconds > 0.0 {
+                if rates.include(stored.rate()) {
+                    let mut intervals = stored.timeline().unwrap_or_else(|error| {
+                        problems.push(format!("{error}; {UNREADABLE}"));
+                        Vec::new()
+                    });
+                    if sweep.info().spec.timing.warmup_seconds > 0.0 {
                         drop_end_of_warmup(&mut intervals);
                     }
                     timelines.push(Timeline {
                         sweep,
-                        step: &stored.result,
+                        run: stored,
                         intervals,
                     });
                 }
@@ -98,11 +107,12 @@ impl<'a> Timelines<'a> {
         }
         let max_places = (TOTAL_PLACES / all_rates(sweeps).len()).clamp(MIN_PLACES, MAX_PLACES);
         let buckets = Buckets::new(&timelines, max_places);
-        Ok(Self {
+        Self {
             sweeps,
             timelines,
+            problems,
             buckets,
-        })
+        }
     }
 
     /// The p50, the p99 and the maximum of a single run, or else the slow end of each run.
@@ -138,10 +148,16 @@ impl<'a> Timelines<'a> {
             let values = self.buckets.merge(&run.intervals, backlog, mean);
             lines.push(self.line(run, values));
         }
+        let mut intervals = self.timelines.iter().flat_map(|run| &run.intervals);
+        let title = if intervals.all(|interval| interval.overdue.is_some()) {
+            "Backlog of due messages"
+        } else {
+            "Backlog of sent messages"
+        };
         Chart {
             y_unit: AxisUnit::Count,
             source: self.buckets.source("mean"),
-            ..self.chart("Backlog of sent messages", Scale::Linear, lines)
+            ..self.chart(title, Scale::Linear, lines)
         }
     }
 
@@ -157,15 +173,18 @@ impl<'a> Timelines<'a> {
     }
 
     fn line(&self, timeline: &Timeline, values: Vec<Option<f64>>) -> Line {
-        let Timeline { sweep, step, .. } = timeline;
-        let is_only_rate = self.timelines.iter().all(|run| run.step.rate == step.rate);
+        let Timeline { sweep, run, .. } = timeline;
+        let is_only_rate = self
+            .timelines
+            .iter()
+            .all(|other| other.run.rate() == run.rate());
         let name = if is_only_rate && self.sweeps.len() > 1 {
             sweep.full_name()
         } else {
-            sweep.name_of_run(self.sweeps, step.rate)
+            sweep.name_of_run(self.sweeps, run.rate())
         };
         Line {
-            set: set_name(self.sweeps, sweep, step.rate),
+            set: set_name(self.sweeps, sweep, run.rate()),
             ..Line::solid(name, colour(sweep), values)
         }
     }
@@ -184,6 +203,7 @@ impl<'a> Timelines<'a> {
             lines,
             joins_gaps: false,
             marks,
+            assumptions: self.problems.first().cloned(),
             source: self.buckets.source("highest"),
             ..Chart::default()
         };
@@ -222,9 +242,11 @@ fn max_ms(interval: &Interval) -> Option<f64> {
     Some(interval.max? * 1e3)
 }
 
-/// Older results have only the backlog at the end of each interval.
+/// The messages that were due and not yet received. Older results lack the unsent ones, and the
+/// oldest have only the backlog at the end of each interval.
 fn backlog(interval: &Interval) -> Option<f64> {
-    Some(interval.mean_backlog.unwrap_or(interval.backlog as f64))
+    let sent = interval.mean_backlog.unwrap_or(interval.backlog as f64);
+    Some(sent + interval.overdue.unwrap_or(0) as f64)
 }
 
 fn highest(values: &[f64]) -> Option<f64> {
@@ -324,7 +346,7 @@ impl Buckets {
 /// The intervals of one rate in one sweep.
 struct Timeline<'a> {
     sweep: &'a Sweep,
-    step: &'a StepReport,
+    run: &'a Run,
     intervals: Vec<Interval>,
 }
 
@@ -342,10 +364,10 @@ impl Timeline<'_> {
     /// The number of intervals between two data files of a producer, rounded to a whole number.
     /// Kafka has no data files.
     fn intervals_per_commit(&self) -> f64 {
-        if !self.step.has_store() {
+        if !self.run.measured.has_store() {
             return 1.0;
         }
-        let seconds = self.sweep.context.file_interval_seconds(self.step);
+        let seconds = self.run.file_interval_seconds();
         let intervals = seconds / self.interval_seconds().max(Buckets::MIN_SECONDS);
         intervals.round().min(self.intervals.len() as f64)
     }
@@ -378,7 +400,7 @@ impl Timeline<'_> {
 
     /// Marks the unusually long times in which messages were waiting, but none was received.
     fn stall_marks(&self) -> Vec<Mark> {
-        let file_interval_seconds = self.sweep.context.file_interval_seconds(self.step);
+        let file_interval_seconds = self.run.file_interval_seconds();
         let longest_usual_gap = (file_interval_seconds * 3.0).max(1.0);
         let is_stalled = |interval: &Interval| interval.received == 0 && interval.backlog > 0;
         let stretches = self
@@ -404,11 +426,11 @@ impl Timeline<'_> {
     }
 
     fn retention_marks(&self) -> Vec<Mark> {
-        let Some(timeline_start_us) = self.step.timeline_start_us else {
+        let Some(timeline_start_us) = self.run.measured.timeline_start_us else {
             return Vec::new();
         };
         let mut marks = Vec::new();
-        for round in &self.step.retention {
+        for round in &self.run.measured.retention {
             let start = (round.started_us - timeline_start_us) as f64 / 1e6;
             marks.push(Mark {
                 name: "retention",

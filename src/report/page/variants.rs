@@ -4,18 +4,15 @@ use super::axis::Scale;
 use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
-use crate::analysis::Sweep;
-use crate::model::units::Rate;
-use crate::model::variant::{GROUP_COMMIT, Variant, distinct, varied_names};
+use crate::base::units::Rate;
+use crate::judge::Sweep;
+use crate::spec::variant::{GROUP_COMMIT, Variant, distinct, varied_names};
 
 /// The latency against the first varied option. Each combination of the other options has its
 /// lines. They run through several variants, so only their markers have the variants' colours.
+/// No line joins values that aren't numbers, such as two clients.
 pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
-    let variants: Vec<_> = curves
-        .sweeps
-        .iter()
-        .map(|sweep| &sweep.context.variant)
-        .collect();
+    let variants: Vec<_> = curves.sweeps.iter().map(|sweep| &sweep.variant).collect();
     let names = varied_names(variants.iter().copied());
     let name = names.first().copied().unwrap_or_default();
     let mut values = distinct(variants.iter().filter_map(|variant| variant.get(name)));
@@ -27,6 +24,7 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
         x_scale: Scale::Named,
         has_ticks_at_places: true,
         joins_gaps: true,
+        has_only_markers: values.iter().any(|value| value.quantity().is_none()),
         limits: latency_limits(curves.sweeps, ShownRates::Only(rate)),
         source: SOURCE.to_owned(),
         ..Chart::default()
@@ -62,9 +60,9 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
 /// Names the variants for which the bench has turned group commit on, unless it did so for all.
 fn chosen_group_commit(sweeps: &[Sweep]) -> Option<String> {
     let mut names = Vec::new();
-    for Sweep { context, .. } in sweeps {
-        if context.has_group_commit() && context.variant.get(GROUP_COMMIT).is_none() {
-            names.push(context.variant.to_string());
+    for sweep in sweeps {
+        if sweep.info().spec.has_group_commit() && sweep.variant.get(GROUP_COMMIT).is_none() {
+            names.push(sweep.variant.to_string());
         }
     }
     if names.is_empty() || names.len() == sweeps.len() {

@@ -7,9 +7,10 @@ use std::path::Path;
 
 use super::colour::with_colour;
 use super::table::{Layout, TextColumn};
-use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, ResultSet, Table, Tone};
-use crate::terminal::console::Styled;
-use crate::terminal::wrap::{terminal_width, wrapped};
+use crate::console::terminal::Styled;
+use crate::console::wrap::{terminal_width, wrapped};
+use crate::judge::{MAX_NAME_CHARS, ResultSet};
+use crate::report::answer::{Answer, PlanAnswer, Table, Tone};
 
 /// The limits of a short answer, without the rows of its table and the line on CSV files.
 const MAX_LINES: usize = 12;

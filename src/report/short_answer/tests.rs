@@ -3,20 +3,22 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::analysis::results::experiment::Unfinished;
-use crate::analysis::{Comparison, Found, Kind, ResultSet, RunResult, RunSet, Sweep};
+use crate::base::measure::Stage;
+use crate::base::system::machine::MachineLoad;
 use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::fixtures::uncertain_fleet;
-use crate::measure::Stage;
-use crate::model::config::CommitInterval;
-use crate::model::cost::GIGABYTE;
-use crate::model::events::{Purpose, SubscriptionSummary};
-use crate::model::kafka::KafkaLimits;
-use crate::model::result::Outcome;
-use crate::model::store::StoreKind;
-use crate::model::variant::VariedOption;
-use crate::output::markdown;
-use crate::system::machine::MachineLoad;
+use crate::judge::{Comparison, Found, Kind, ResultSet, Run, RunSet, Sweep};
+use crate::report::markdown;
+use crate::results::RunResult;
+use crate::results::events::{Purpose, SubscriptionSummary};
+use crate::results::experiment::Unfinished;
+use crate::results::kafka_limits::KafkaLimits;
+use crate::results::old_causes::restore_causes;
+use crate::results::result::Outcome;
+use crate::spec::options::CommitInterval;
+use crate::spec::prices::GIGABYTE;
+use crate::spec::store::StoreKind;
+use crate::spec::variant::VariedOption;
 use s3mq_queue::WaitReason;
 
 /// The indices of the sweeps in the reference results.
@@ -36,9 +38,18 @@ fn reference() -> ResultSet {
 
 /// A copy of `sweep` under another name, with `change` applied to each rate.
 fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RunResult)) -> Sweep {
-    let mut rates = sweep.rates.clone();
-    for rate in &mut rates {
-        change(rate);
+    let mut rates = Vec::new();
+    for run in &sweep.rates {
+        let mut stored = RunResult {
+            info: run.info.clone(),
+            result: run.measured.clone(),
+            missing: run.missing.clone(),
+            file: run.file.clone(),
+        };
+        change(&mut stored);
+        restore_causes(&mut stored.result);
+        let goals = stored.info.goals.clone();
+        rates.push(Run::new(stored, &goals));
     }
     Sweep {
         name: name.to_owned(),
@@ -50,8 +61,8 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RunResult)) -> Sweep 
 /// Makes `sweeps` the commit intervals of one bench.
 fn as_intervals(mut sweeps: Vec<Sweep>) -> Vec<Sweep> {
     for sweep in &mut sweeps {
-        let interval = VariedOption::interval(sweep.context.commit_interval());
-        sweep.context.variant.options = vec![interval];
+        let interval = VariedOption::interval(sweep.info().spec.commit_interval());
+        sweep.variant.options = vec![interval];
     }
     sweeps
 }
@@ -226,7 +237,9 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 changed(sweep, name, |rate| {
                     rate.info.goals.objective =
                         objective.split_whitespace().map(str::to_owned).collect();
-                    rate.info.settings.commit_interval = CommitInterval::Ms(interval_ms);
+                    if let Some(table) = rate.info.spec.table_mut() {
+                        table.commit_interval = CommitInterval::Ms(interval_ms);
+                    }
                     for Trouble { cause, .. } in troubles {
                         cause(rate);
                     }
@@ -236,7 +249,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 sweep.rates.truncate(1);
                 sweep
             };
-            let [_, rate, missed] = [0, 1, 2].map(|index| store.rates[index].result.rate);
+            let [_, rate, missed] = [0, 1, 2].map(|index| store.rates[index].measured.rate);
             let paths = [
                 "results/2026-03-01/minio-on-three-hosts",
                 "results/2026-03-02/s3-express-one-zone",
@@ -282,7 +295,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
             ];
 
             for (kind, sweeps) in cases {
-                let is_of_store = sweeps[0].first().has_store();
+                let is_of_store = sweeps[0].first().measured.has_store();
                 let mut study = ResultSet::concluded(kind, sweeps, &[]);
                 study.conclusion.unfinished =
                     (troubles.len() > 2).then_some(Unfinished::Interrupted);
@@ -296,7 +309,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 );
 
                 // A loss replaces any other verdict.
-                let is_lossy = study.sweeps[0].first().verdict.outcome == Outcome::Lossy;
+                let is_lossy = study.sweeps[0].first().outcome() == Outcome::Lossy;
                 assert_eq!(
                     text.contains("unconfirmed"),
                     matches!(study.kind, Kind::Capacity(_)) && !is_lossy,
@@ -462,7 +475,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
     ] {
         let limited = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
-            rate.result.polling_usd_per_month = None;
+            rate.result.polling_usd_per_month = Some(0.0);
             rate.info.goals.objective = vec![format!(
                 "cost<{:.0}",
                 factor * MonthlyCost::of_run(&rate.result).low_usd
@@ -473,7 +486,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
         let compared = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
             rate.info.goals.objective = Vec::new();
-            rate.result.polling_usd_per_month = None;
+            rate.result.polling_usd_per_month = Some(0.0);
             rate.info.pricing.broker_usd_per_month =
                 Some(factor * MonthlyCost::of_run(&rate.result).low_usd);
         });
@@ -488,7 +501,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
 fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
     for (seconds, is_said) in [(3.0, true), (10.0, false)] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
-            rate.info.settings.commit_interval = CommitInterval::Ms(10_000);
+            rate.info.spec.table_mut().unwrap().commit_interval = CommitInterval::Ms(10_000);
             rate.result.producer.sending_seconds = seconds;
         }));
         assert_eq!(
@@ -549,7 +562,7 @@ fn the_waits_of_a_consumer_that_keeps_up_are_no_remark() {
             !within_limits(&answer).contains("of the waiting"),
             "{answer}"
         );
-        assert!(crate::output::findings::details(&study).contains("100 % of the waiting"));
+        assert!(crate::report::findings::details(&study).contains("100 % of the waiting"));
     }
 }
 
@@ -590,13 +603,13 @@ fn for_owner(change: fn(&mut RunResult)) -> String {
 #[test]
 fn the_owner_of_a_store_is_told_what_it_must_provide() {
     // Ten commits a second write twenty objects.
-    let growing = for_owner(|rate| rate.info.settings.retention = None);
+    let growing = for_owner(|rate| rate.info.spec.queue_mut().unwrap().retention = None);
     for words in ["requests/s  objects/month  bytes/month", "52.6 million"] {
         assert!(growing.contains(words), "{growing}");
     }
 
     // Log entries stay for a day, and data files for two.
-    let kept = for_owner(|rate| rate.info.settings.retention = "1d".parse().ok());
+    let kept = for_owner(|rate| rate.info.spec.queue_mut().unwrap().retention = "1d".parse().ok());
     for words in ["objects kept  bytes kept", " 2.6 million"] {
         assert!(kept.contains(words), "{kept}");
     }
@@ -624,17 +637,17 @@ fn what_a_store_keeps_is_absent_unless_the_run_can_tell() {
 #[test]
 fn a_store_beside_kafka_has_dollars() {
     let results = stored(&["tests/results/headline"]);
-    assert!(results.sweeps[STORE_SWEEP].context.shows_dollars());
+    assert!(results.sweeps[STORE_SWEEP].first().shows_dollars);
     let text = within_limits(&results.answer().unwrap());
-    assert!(text.contains("at S3 Standard prices"), "{text}");
+    assert!(text.contains("$390 if on S3 Standard"), "{text}");
 }
 
 #[test]
 fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
     let mut rate = reference().sweeps[STORE_SWEEP].rates.remove(0);
-    rate.info.settings.retention = None;
+    rate.info.spec.queue_mut().unwrap().retention = None;
     let deployment = Deployment::new(&rate.info);
-    let step = &mut rate.result;
+    let step = &mut rate.measured;
     let plain = Stored::predicted(step, &deployment).unwrap();
 
     let rows = &mut step.producer.running_requests.rows;
@@ -657,13 +670,13 @@ fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
 fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
     let mut results = stored(&["tests/results/headline"]);
     let mut rate = results.sweeps[STORE_SWEEP].rates.remove(0);
-    let rows = &mut rate.result.producer.running_requests.rows;
+    let rows = &mut rate.measured.producer.running_requests.rows;
     let uploads = rows.iter_mut().find(|row| row.purpose == Purpose::DataPut);
     uploads.unwrap().purpose = Purpose::HedgedPut;
 
     let deployment = Deployment::new(&rate.info);
-    let kept = Stored::predicted(&rate.result, &deployment).unwrap();
-    let bill = deployment.measured_bill(&rate.result).unwrap();
+    let kept = Stored::predicted(&rate.measured, &deployment).unwrap();
+    let bill = deployment.measured_bill(&rate.measured).unwrap();
     let usd = kept.bytes / GIGABYTE * rate.info.pricing.prices.storage_gb_month;
     assert!((bill.parts.storage - usd).abs() < 1e-6, "{bill:?}");
 }
@@ -759,7 +772,7 @@ fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
 /// Makes hashing take this share of the producer's processor time, on a busy machine.
 fn hash_uploads(rate: &mut RunResult, share: f64) {
     let resources = rate.result.producers[0].account.summary.resources;
-    rate.info.requests.unsigned_payload = false;
+    rate.info.environment.unsigned_payload = false;
     rate.result.hashing_seconds = Some(share * resources.cpu_seconds);
     rate.result.machine_load = Some(MachineLoad {
         busy_share: 0.9,
@@ -796,15 +809,17 @@ fn the_clocks_are_not_blamed_if_a_narrower_interval_would_decide() {
     let mut step = crate::fixtures::with_p99(120, 150, Some(199));
     step.fleet = Some(uncertain_fleet(2));
 
-    let assessment = crate::analysis::Assessment::new(&["p99<200ms".parse().unwrap()], &step);
+    let assessment = crate::fixtures::judged(&step, &["p99<200ms"]).assessment;
 
     assert!(assessment.needs_longer_run());
 }
 
 /// The headings of the table of a sweep, in a terminal that is too narrow for any detail.
 fn narrow_headings(change: impl Fn(&mut RunResult), objective: &[&str]) -> Vec<String> {
-    let mut sweep = changed(&reference().sweeps[STORE_SWEEP], "store", change);
-    sweep.context.objective = objective.iter().map(|text| text.parse().unwrap()).collect();
+    let sweep = changed(&reference().sweeps[STORE_SWEEP], "store", |rate| {
+        change(rate);
+        rate.info.goals.objective = objective.iter().map(ToString::to_string).collect();
+    });
     let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
     let answer = results.answer().unwrap();
     let text = Styled::join(&table_lines(&answer.table, 30), " ").to_string();
@@ -832,8 +847,10 @@ fn a_narrow_table_keeps_the_percentiles_that_are_judged_or_chosen() {
 #[test]
 fn a_page_that_draws_kafkas_cost_folds_the_remark_on_it() {
     let mut sweep = reference().sweeps[STORE_SWEEP].clone();
-    sweep.context.kafka_side.given_usd = Some(600.0);
-    sweep.context.kafka_runs.clear();
+    for run in &mut sweep.rates {
+        run.kafka_side.given_usd = Some(600.0);
+        run.kafka_runs.clear();
+    }
     let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
     let answer = results.answer().unwrap();
 
@@ -850,7 +867,7 @@ fn a_report_of_two_searches_names_both_capacities() {
     let searches = [("a", 1), ("b", 0)].map(|(name, index)| {
         let mut sweep = changed(store, name, |_| ());
         sweep.capacity = Some(Found {
-            rate: sweep.rates[index].result.rate,
+            rate: sweep.rates[index].measured.rate,
             is_confirmed: true,
             missed: None,
             at_least: None,

@@ -6,7 +6,8 @@ use std::ops::{Add, Mul};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::events::{Purpose, Requests};
+use crate::results::events::{Purpose, Requests};
+use crate::spec::prices::{GIGABYTE, Prices};
 
 /// Billable requests and their bytes, each per second. DELETEs and failed attempts, such as 5xx
 /// answers, are left out.
@@ -101,5 +102,19 @@ impl Mul<f64> for Load {
 impl Sum for Load {
     fn sum<I: Iterator<Item = Self>>(loads: I) -> Self {
         loads.fold(Self::default(), Self::add)
+    }
+}
+
+impl Prices {
+    /// The cost of `requests`, in dollars. DELETEs and failed attempts are free.
+    pub(crate) fn of(&self, requests: &Requests) -> f64 {
+        self.usd_per_second(Load::per_second(requests, 1.0))
+    }
+
+    pub(crate) fn usd_per_second(&self, load: Load) -> f64 {
+        let puts_and_lists = (load.puts + load.lists) * self.put_list_per_million;
+        let gets = load.gets * self.get_per_million;
+        let transfer = load.bytes_sent * self.upload_gb + load.bytes_received * self.retrieval_gb;
+        (puts_and_lists + gets) / 1e6 + transfer / GIGABYTE
     }
 }

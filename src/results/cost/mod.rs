@@ -1,26 +1,16 @@
-//! Price tables, the load that they price, and the resulting cost, as result files store them.
-//! `src/cost` works out the figures.
+//! A load and its cost, as result files store them. `src/cost` works out the figures.
 
 pub(crate) mod bill;
-mod kafka_prices;
 mod load;
-mod price_file;
-mod prices;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::events::{ProducerSummary, Requests};
-
-pub(crate) use kafka_prices::{KafkaPrices, KafkaRules};
-pub use load::Load;
-pub(crate) use price_file::{PriceFile, StorePrices};
-pub use prices::Prices;
-pub(crate) use prices::{GIGABYTE, PRICED_REGION};
+pub(crate) use load::Load;
 
 /// Costs in US dollars.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Cost {
+pub(crate) struct Cost {
     /// Requests of all producers and consumers, for an hour.
     pub requests_usd_per_hour: f64,
     /// Requests of all producers and consumers, for a month of 730 hours.
@@ -44,42 +34,11 @@ pub struct Cost {
 
 impl Cost {
     /// The total for a month: requests, retention, storage and machines.
-    pub fn usd_per_month(&self) -> f64 {
+    pub(crate) fn usd_per_month(&self) -> f64 {
         let retention = self.retention_usd_per_month.unwrap_or(0.0);
         self.requests_usd_per_month
             + retention
             + self.storage_usd_per_month
             + self.machines_usd_per_month
-    }
-}
-
-/// The requests and data that are sent to a store within some time, either measured or planned.
-#[derive(Clone, Copy, Debug)]
-pub struct Usage<'a> {
-    /// Requests of the producers.
-    pub producer: &'a Requests,
-    /// Requests of the producers' checkpoints.
-    pub checkpoints: &'a Requests,
-    /// Requests of the consumers.
-    pub consumer: &'a Requests,
-    /// Messages committed.
-    pub messages: u64,
-    /// Bytes of the data files.
-    pub file_bytes: u64,
-    /// The time that this usage covers, in seconds.
-    pub seconds: f64,
-}
-
-impl<'a> Usage<'a> {
-    /// Extracts the usage from the results of a run.
-    pub fn of(producer: &'a ProducerSummary, consumer: &'a Requests) -> Self {
-        Self {
-            producer: &producer.running_requests,
-            checkpoints: &producer.checkpoint_requests,
-            consumer,
-            messages: producer.committed,
-            file_bytes: producer.file_bytes,
-            seconds: producer.sending_seconds,
-        }
     }
 }

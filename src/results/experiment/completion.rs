@@ -6,11 +6,11 @@ use std::fmt;
 use std::path::Path;
 
 use super::Experiment;
-use crate::analysis::results::run_result::{RunResult, read_csv};
-use crate::files::ownership::SUMMARY;
-use crate::model::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
-use crate::model::units::Rate;
-use crate::model::variant::Variant;
+use crate::base::units::Rate;
+use crate::results::files::ownership::SUMMARY;
+use crate::results::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
+use crate::results::run_result::{RunResult, read_csv};
+use crate::spec::variant::Variant;
 
 /// Why a command's results are partial.
 #[derive(Clone, Debug, PartialEq)]

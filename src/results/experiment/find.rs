@@ -7,9 +7,9 @@ use std::path::Path;
 
 use super::stored::StoredRecords;
 use super::{Experiment, guess, read_record};
-use crate::analysis::results::read_error::ReadError;
-use crate::files::ownership::{RateFile, places_of_sweeps, rates_in};
-use crate::model::record::{Ending, Record};
+use crate::results::files::ownership::{RateFile, places_of_sweeps, rates_in};
+use crate::results::read_error::ReadError;
+use crate::results::record::{Ending, Record};
 
 /// Which figures a reader can use.
 #[derive(Clone, Copy, PartialEq)]

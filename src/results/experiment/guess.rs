@@ -4,15 +4,17 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::results::attempt::Attempt;
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::run_result::RunResult;
-use crate::files::ownership::{Origin, RateFile, entries, name_of, places_of_sweeps};
-use crate::model::info::Invocation;
-use crate::model::record::{
+use crate::results::attempt::Attempt;
+use crate::results::files::ownership::{
+    Origin, RateFile, entries, is_archived, name_of, places_of_sweeps,
+};
+use crate::results::read_error::ReadError;
+use crate::results::record::{
     CommandKind, Ending, InvocationKey, Record, RunRecord, RunState, SweepRecord,
 };
-use crate::model::variant::{Variant, VariedOption, distinct};
+use crate::results::run_result::RunResult;
+use crate::spec::info::Invocation;
+use crate::spec::variant::{Variant, VariedOption, distinct};
 
 /// How `bench.partial` began in release 0.1.7, where it was a sentence and not a record.
 pub(super) const OLD_MARKER: &[u8] = b"The latest bench of s3mq";
@@ -35,7 +37,8 @@ pub(super) fn command_without_results(directory: &Path) -> Record {
 
 /// The subdirectories in which a user may have grouped benches, in the order of their numbers.
 pub(super) fn members_of_group(directory: &Path) -> Vec<PathBuf> {
-    let mut members: Vec<_> = entries(directory).filter(|path| path.is_dir()).collect();
+    let mut members: Vec<_> = entries(directory).collect();
+    members.retain(|path| path.is_dir() && !is_archived(path));
     members.sort_by_key(|path| (leading_number(path).unwrap_or(u64::MAX), path.clone()));
     members
 }

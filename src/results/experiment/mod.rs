@@ -11,10 +11,10 @@ mod stored;
 
 use std::path::{Path, PathBuf};
 
-use crate::analysis::results::read_error::ReadError;
-use crate::analysis::results::run_result::RunResult;
-use crate::analysis::results::sweep::StoredSweep;
-use crate::model::record::{Record, SweepRecord};
+use crate::results::read_error::ReadError;
+use crate::results::record::{Record, SweepRecord};
+use crate::results::run_result::RunResult;
+use crate::results::sweep::StoredSweep;
 
 pub(crate) use completion::{LostRun, Unfinished};
 pub(crate) use find::{Figures, Finder, why_no_results};

@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::path::{Component, Path};
 
 use super::guess;
-use crate::analysis::results::read_error::ReadError;
-use crate::files::ownership::{Origin, places_of_sweeps};
-use crate::input;
-use crate::model::assertion::Assertion;
-use crate::model::record::{CommandKind, Record};
+use crate::base::input;
+use crate::results::files::ownership::{Origin, places_of_sweeps};
+use crate::results::read_error::ReadError;
+use crate::results::record::{CommandKind, Record};
+use crate::spec::assertion::Assertion;
 
 /// A sweep lies at most this far below its record: in a repetition of a variant.
 const MAX_DEPTH: usize = 2;

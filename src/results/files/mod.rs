@@ -14,4 +14,4 @@ pub(crate) use partial::{
     remove_with_partial,
 };
 pub(crate) use rate_csv::RateCsv;
-pub(crate) use rate_json::{rate_json, rate_json_of};
+pub(crate) use rate_json::rate_json;

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 
 use csv::Writer;
 
-use crate::measure::PercentileRow;
+use crate::base::measure::PercentileRow;
 
 /// Writes the rows of one rate.
 #[derive(Debug)]

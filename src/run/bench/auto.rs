@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use crate::base::measure::{Sections, Trend};
+use crate::base::units::Rate;
 use crate::cost::FILES_FOR_A_BILL;
-use crate::measure::{Sections, Trend};
-use crate::model::assertion::Assertion;
-use crate::model::units::Rate;
+use crate::spec::assertion::Assertion;
 
 /// The time of the first check, in seconds after the start.
 const FIRST_CHECK_SECONDS: f64 = 10.0;

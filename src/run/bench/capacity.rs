@@ -5,16 +5,16 @@ use std::path::Path;
 use tokio::time::Instant;
 
 use super::earlier::{check_sweep, refuse_foreign};
-use super::{BenchError, Config, Session, duration};
-use crate::analysis::{Assessment, Attempt, Found, RunContext, Search, objective_in_words};
-use crate::exit::Failure;
-use crate::files::PartialFile;
-use crate::files::ownership::SEARCH;
-use crate::model::assertion::Assertion;
-use crate::model::result::TransportKind;
-use crate::model::run::{RunSettings, Timing};
-use crate::model::units::{Rate, Seconds};
-use crate::terminal::console::eprint_warning;
+use super::{Beginning, BenchError, Config, Session, duration};
+use crate::base::exit::Failure;
+use crate::base::units::{Rate, Seconds};
+use crate::console::terminal::eprint_warning;
+use crate::judge::{Found, Search, objective_in_words};
+use crate::results::Attempt;
+use crate::results::files::PartialFile;
+use crate::results::files::ownership::SEARCH;
+use crate::spec::assertion::Assertion;
+use crate::spec::{GivenTiming, RunSpec, TransportKind};
 
 /// A confirmation run lasts this many times as long as a trial run.
 const CONFIRMATION_FACTOR: f64 = 3.0;
@@ -39,11 +39,11 @@ impl Capacity {
     /// Derives the bounds of the search. The callback `max_rate` returns the highest rate allowed
     /// for a run of a given duration, if there is such a rate.
     pub(crate) fn new(
-        run: &RunSettings,
+        spec: &RunSpec,
         max_seconds: Seconds,
         max_rate: impl FnOnce(Seconds) -> Option<Rate>,
     ) -> Result<Self, Failure> {
-        let short = run.duration;
+        let short = spec.timing.duration;
         let long =
             Seconds::try_from(short.as_f64() * CONFIRMATION_FACTOR).map_err(Failure::usage)?;
         if max_seconds < short {
@@ -65,8 +65,8 @@ impl Capacity {
 
     /// Refuses a latency objective that no rate can meet, because waiting for the next commit
     /// already exceeds it.
-    pub(crate) fn check(objective: &[Assertion], run: &RunSettings) -> Result<(), Failure> {
-        let interval = run.commit_interval.as_duration();
+    pub(crate) fn check(objective: &[Assertion], spec: &RunSpec) -> Result<(), Failure> {
+        let interval = spec.commit_interval().as_duration();
         let Some(limit) = objective
             .iter()
             .find(|assertion| assertion.is_below_commit_wait(interval))
@@ -95,7 +95,7 @@ impl Capacity {
             refuse_foreign([sweep.output.output_dir.join(SEARCH)])?;
             sweeps.push(sweep);
         }
-        session.prepare(&sweeps).await?;
+        session.prepare(&sweeps, Beginning::New).await?;
 
         for sweep in &sweeps {
             session.console.note(&format!(
@@ -103,7 +103,7 @@ impl Capacity {
                 objective_in_words(objective)
             ));
             if let Some(found) = self.search(session, sweep, objective).await? {
-                on_found(sweep.info.transport(), found);
+                on_found(sweep.info.spec.transport(), found);
             }
         }
         Ok(())
@@ -111,12 +111,12 @@ impl Capacity {
 
     /// Warns that the search stops because a run at `rate` would have too few messages. Suggests a
     /// longer duration, and a proportionally longer time limit for the search.
-    fn warn_of_too_few_messages(&self, objective: &[Assertion], rate: Rate, run: &RunSettings) {
+    fn warn_of_too_few_messages(&self, objective: &[Assertion], rate: Rate, spec: &RunSpec) {
         let mut warning = format!(
             "the search stops, since a run at {} messages/s would have too few messages",
             rate.grouped()
         );
-        if let Some(needed) = duration::needed_duration(objective, &[rate], run) {
+        if let Some(needed) = duration::needed_duration(objective, &[rate], spec) {
             let scaled_seconds = self.max_time.as_f64() * needed.as_f64() / self.short.as_f64();
             let max_seconds = scaled_seconds.min(Seconds::MAX.as_f64());
             let flag = duration::duration_flag(needed);
@@ -139,9 +139,9 @@ impl Capacity {
         while let Some(probe) = search.next() {
             let rate = probe.rate;
             let length = if probe.is_long { self.long } else { self.short };
-            let run = &sweep.info.settings;
-            if duration::check("--slo", objective, &[rate], run).is_err() {
-                self.warn_of_too_few_messages(objective, rate, run);
+            let spec = &sweep.info.spec;
+            if duration::check("--slo", objective, &[rate], spec).is_err() {
+                self.warn_of_too_few_messages(objective, rate, spec);
                 break;
             }
             if Instant::now() + length.as_duration() > deadline {
@@ -151,27 +151,26 @@ impl Capacity {
                 break;
             }
 
-            let timing = Timing {
+            let timing = GivenTiming {
                 duration: length,
                 ..session.given_timing
             };
-            let mut config = session.retimed(sweep, timing)?;
+            let mut config = sweep.retimed(timing)?;
             config.rates = vec![rate];
             check_sweep(&config)?;
             session.check_topics(&config).await?;
-            let step = &session.run(&config, rate).await?;
+            let run = &session.run(&config, rate).await?;
 
-            let why_unmet = Assessment::new(objective, step).why_unmet();
+            let why_unmet = run.assessment.why_unmet();
             if let Some(reason) = &why_unmet {
                 session.console.note(&format!("rate {rate}: {reason}"));
             }
             search.record(probe, why_unmet.is_none());
-            let context = RunContext::new(&config.info);
-            attempts.push(Attempt::new(step, length.as_f64(), why_unmet, &context));
+            attempts.push(Attempt::new(run, length.as_f64()));
             write_attempts(&config.output.output_dir, &attempts).map_err(BenchError::Results)?;
 
             // A lossy rate ends the search, because a lower rate would not make up for the loss.
-            if step.is_lossy() {
+            if run.measured.is_lossy() {
                 return Ok(None);
             }
         }

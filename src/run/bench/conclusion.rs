@@ -4,16 +4,18 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::earlier::{refuse_foreign, warn_of_leftovers};
+use super::earlier::refuse_foreign;
 use super::resume::say_how_to_resume;
 use super::{BenchError, Session};
-use crate::analysis::{Answer, Experiment, ResultSet};
-use crate::exit::{Exit, Failure};
-use crate::files::PartialFile;
-use crate::files::ownership::{PARTIAL_PICTURE, PARTIAL_REPORT, PICTURE, REPORT};
-use crate::model::record::Ending;
-use crate::output::{page, short_answer};
-use crate::terminal::console::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
+use crate::base::exit::{Exit, Failure};
+use crate::console::terminal::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
+use crate::judge::ResultSet;
+use crate::report::answer::Answer;
+use crate::report::{page, short_answer};
+use crate::results::Experiment;
+use crate::results::files::PartialFile;
+use crate::results::files::ownership::{PARTIAL_PICTURE, PARTIAL_REPORT, PICTURE, REPORT};
+use crate::results::record::Ending;
 
 impl Session {
     /// Records the ending, writes the report, and prints the answer. Returns the failure of the
@@ -28,7 +30,6 @@ impl Session {
             Err(unreadable) => return ran.and(Err(unreadable)),
         };
 
-        warn_of_leftovers(&experiment);
         let results = ResultSet::of(&experiment);
         for warning in &results.conclusion.misleading_passes {
             eprint_warning(warning);
@@ -43,10 +44,8 @@ impl Session {
             if failure.exit == Exit::Interrupted && !has_answered {
                 failure.message = match experiment.loss() {
                     Some(loss) => format!("interrupted after a loss: {loss}"),
-                    None => {
-                        "interrupted before a measured message had arrived, so there is no report"
-                            .to_owned()
-                    }
+                    None => "interrupted before the run had any figures, so there is no report"
+                        .to_owned(),
                 };
             }
             return Err(failure);

@@ -6,17 +6,18 @@ use std::time::Duration;
 use indicatif::HumanDuration;
 
 use super::Config;
-use crate::analysis::results::timeline::TimelineRow;
-use crate::analysis::{Tone, marked_latency};
-use crate::cost::plan::run_seconds;
-use crate::model::amounts::{counted, latency};
-use crate::model::info::RunInfo;
-use crate::model::result::{FaultCount, StepReport};
-use crate::model::units::grouped;
-use crate::output::with_colour;
-use crate::terminal::console::{
+use crate::base::amounts::{counted, latency};
+use crate::base::units::grouped;
+use crate::console::terminal::{
     Progress, Styled, can_redraw_stderr, eprint_styled, eprint_wrapped, print_faults, print_wrapped,
 };
+use crate::cost::plan::run_seconds;
+use crate::judge::Run;
+use crate::report::answer::{Tone, marked_latency};
+use crate::report::with_colour;
+use crate::results::result::FaultCount;
+use crate::results::timeline::TimelineRow;
+use crate::spec::info::RunInfo;
 
 /// Shows the progress of a bench.
 pub(crate) struct Console {
@@ -117,7 +118,7 @@ impl Console {
         let mut durations = Vec::new();
         for sweep in sweeps {
             for _ in &sweep.rates {
-                durations.push(sweep.info.settings.duration);
+                durations.push(sweep.info.spec.timing.duration);
                 self.remaining.later_seconds.push(run_seconds(&sweep.info));
             }
         }
@@ -136,7 +137,7 @@ impl Console {
         let runs = durations.len();
         let plural = if runs == 1 { "" } else { "s" };
         let may_be_shorter = sweeps.iter().any(|sweep| {
-            sweep.info.settings.until_decided || sweep.info.settings.duration < *longest
+            sweep.info.spec.timing.until_decided || sweep.info.spec.timing.duration < *longest
         });
         let line = if may_be_shorter {
             format!("{runs} run{plural} of up to {longest} s will take up to about {total}")
@@ -173,7 +174,7 @@ impl Console {
         if let Some(index) = later.iter().position(|&other| other == seconds) {
             later.swap_remove(index);
         }
-        self.remaining.current_seconds = info.settings.duration.as_f64();
+        self.remaining.current_seconds = info.spec.timing.duration.as_f64();
     }
 
     /// Shows a new progress bar, which counts up to `planned` messages or versions (`unit`).
@@ -233,20 +234,20 @@ impl Console {
     }
 
     /// Notes the result of a finished rate, with a sparkline of its `timeline`.
-    pub(super) fn step_ended(&mut self, name: &str, step: &StepReport, timeline: &[TimelineRow]) {
+    pub(super) fn step_ended(&mut self, name: &str, run: &Run, timeline: &[TimelineRow]) {
         self.progress = None;
 
         let mut line = Styled::plain(&format!("{name}: "));
-        let tone = Tone::of_verdict(step);
-        line.append(&with_colour(&step.verdict_in_words(), Some(tone)));
-        if let Some(latency) = &step.consumer.latency {
-            let p50 = marked_latency(step, 50.0, latency.p50_us as f64 / 1e6);
-            let p99 = marked_latency(step, 99.0, latency.p99_us as f64 / 1e6);
+        let tone = Tone::of_verdict(run.verdict);
+        line.append(&with_colour(&run.verdict_in_words(), Some(tone)));
+        if let Some(p50) = marked_latency(run, 50.0)
+            && let Some(p99) = marked_latency(run, 99.0)
+        {
             line.push_str(&format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline)));
         }
         line.trim_end();
         self.styled_note(line);
-        print_faults(&format!("{name}: "), &step.faults);
+        print_faults(&format!("{name}: "), &run.measured.faults);
     }
 
     pub(super) fn step_failed(&mut self, name: &str, faults: &[FaultCount]) {
@@ -306,7 +307,7 @@ fn bar(value: u64, highest: u64) -> char {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::Latencies;
+    use crate::base::measure::Latencies;
 
     #[test]
     fn tuning_announces_its_usual_time_before_its_maximum() {

@@ -1,11 +1,11 @@
 //! How long a rate has to run to have enough messages. Each producer must send at least one
 //! message, and ten messages must lie beyond each percentile of the objective.
 
-use crate::exit::Failure;
-use crate::measure::{is_supported, values_to_support};
-use crate::model::assertion::Assertion;
-use crate::model::run::RunSettings;
-use crate::model::units::{Rate, Seconds};
+use crate::base::exit::Failure;
+use crate::base::measure::{is_supported, values_to_support};
+use crate::base::units::{Rate, Seconds};
+use crate::spec::RunSpec;
+use crate::spec::assertion::Assertion;
 
 /// Fails if a rate yields too few messages, or if an assertion is impossible to meet at these
 /// rates. `option` names the flag that gave the assertions, for the error message.
@@ -13,17 +13,17 @@ pub(crate) fn check(
     option: &str,
     assertions: &[Assertion],
     rates: &[Rate],
-    run: &RunSettings,
+    spec: &RunSpec,
 ) -> Result<(), Failure> {
-    check_each_producer_sends(assertions, rates, run)?;
+    check_each_producer_sends(assertions, rates, spec)?;
 
-    let seconds = run.duration;
+    let seconds = spec.timing.duration;
     for assertion in assertions {
         assertion
-            .check(rates, &run.consumer_args.percentiles)
+            .check(rates, &spec.timing.percentiles)
             .map_err(|error| Failure::usage(format!("{option} {error}")))?;
-        if let Some(rate) = rate_with_too_few_messages(assertion, rates, run) {
-            let advice = duration_advice(assertions, rates, run);
+        if let Some(rate) = rate_with_too_few_messages(assertion, rates, spec) {
+            let advice = duration_advice(assertions, rates, spec);
             return Err(Failure::usage(format!(
                 "{option} '{assertion}': at {rate} a second, fewer than ten messages would lie \
                  beyond that percentile in {seconds} s; {advice}"
@@ -34,9 +34,9 @@ pub(crate) fn check(
 }
 
 /// Refuses rates at which a producer has no message to send. The objective isn't considered.
-pub(crate) fn check_rates(rates: &[Rate], run: &RunSettings) -> Result<(), Failure> {
+pub(crate) fn check_rates(rates: &[Rate], spec: &RunSpec) -> Result<(), Failure> {
     let no_assertions = [];
-    check_each_producer_sends(&no_assertions, rates, run)
+    check_each_producer_sends(&no_assertions, rates, spec)
 }
 
 /// Refuses rates at which a producer has no message to send. The refusal advises a duration that
@@ -44,10 +44,10 @@ pub(crate) fn check_rates(rates: &[Rate], run: &RunSettings) -> Result<(), Failu
 fn check_each_producer_sends(
     assertions: &[Assertion],
     rates: &[Rate],
-    run: &RunSettings,
+    spec: &RunSpec,
 ) -> Result<(), Failure> {
-    let producers = u64::from(run.producers);
-    let seconds = run.duration;
+    let producers = u64::from(spec.workload.producers);
+    let seconds = spec.timing.duration;
     for rate in rates {
         if rate.messages_in(seconds) < producers {
             let of_each = if producers == 1 {
@@ -55,7 +55,7 @@ fn check_each_producer_sends(
             } else {
                 "of each producer "
             };
-            let advice = duration_advice(assertions, rates, run);
+            let advice = duration_advice(assertions, rates, spec);
             return Err(Failure::usage(format!(
                 "at {rate} a second, not one message {of_each}is due in {seconds} s; {advice}"
             )));
@@ -68,18 +68,18 @@ fn check_each_producer_sends(
 fn rate_with_too_few_messages(
     assertion: &Assertion,
     rates: &[Rate],
-    run: &RunSettings,
+    spec: &RunSpec,
 ) -> Option<Rate> {
     let percentile = assertion.bounded_percentile()?;
     applicable_rates(assertion, rates).find(|&rate| {
-        let measured = deliveries_per_second(rate, run) * run.measured_seconds;
+        let measured = deliveries_per_second(rate, spec) * spec.timing.measured_seconds;
         !is_supported(percentile, measured as u64)
     })
 }
 
 /// Suggests a sufficient `--duration`, for the end of an error message.
-fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunSettings) -> String {
-    match needed_duration(assertions, rates, run) {
+fn duration_advice(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> String {
+    match needed_duration(assertions, rates, spec) {
         Some(duration) => format!("give {}", duration_flag(duration)),
         None => "no run is long enough".to_owned(),
     }
@@ -89,7 +89,7 @@ fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunSettings) 
 pub(crate) fn needed_duration(
     assertions: &[Assertion],
     rates: &[Rate],
-    run: &RunSettings,
+    spec: &RunSpec,
 ) -> Option<Seconds> {
     let mut seconds = 0.0_f64;
     for assertion in assertions {
@@ -97,13 +97,13 @@ pub(crate) fn needed_duration(
             continue;
         };
         for rate in applicable_rates(assertion, rates) {
-            seconds = seconds.max(seconds_to_support(percentile, rate, run));
+            seconds = seconds.max(seconds_to_support(percentile, rate, spec));
         }
     }
 
     // Each producer has to send at least one message.
     for rate in rates {
-        seconds = seconds.max(f64::from(run.producers) / rate.per_second());
+        seconds = seconds.max(f64::from(spec.workload.producers) / rate.per_second());
     }
 
     let unit = if seconds > 120.0 { 60.0 } else { 10.0 };
@@ -111,13 +111,13 @@ pub(crate) fn needed_duration(
 }
 
 /// How long a rate has to run, including its warm-up, until ten messages lie beyond `percentile`.
-fn seconds_to_support(percentile: f64, rate: Rate, run: &RunSettings) -> f64 {
-    let measured = values_to_support(percentile) / deliveries_per_second(rate, run);
+fn seconds_to_support(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
+    let measured = values_to_support(percentile) / deliveries_per_second(rate, spec);
     // Up to one commit interval is excluded at each end of the measured period.
-    let after_warmup = measured + 2.0 * run.commit_interval.as_duration().as_secs_f64();
+    let after_warmup = measured + 2.0 * spec.commit_interval().as_duration().as_secs_f64();
     // The default warm-up is a tenth of the run, and at most 30 s.
     let default_warmup = (after_warmup / 9.0).min(30.0);
-    let warmup = run.warmup_seconds.max(default_warmup);
+    let warmup = spec.timing.warmup_seconds.max(default_warmup);
     after_warmup + warmup
 }
 
@@ -139,14 +139,14 @@ fn applicable_rates(assertion: &Assertion, rates: &[Rate]) -> impl Iterator<Item
         .filter(|&rate| assertion.applies_to(rate))
 }
 
-fn deliveries_per_second(rate: Rate, run: &RunSettings) -> f64 {
-    rate.per_second() * f64::from(run.consumer_groups())
+fn deliveries_per_second(rate: Rate, spec: &RunSpec) -> f64 {
+    rate.per_second() * f64::from(spec.consumer_groups())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn a_refusal_names_a_duration_that_is_accepted() {
@@ -200,7 +200,7 @@ mod tests {
         } in cases
         {
             let checked = |duration: &str| {
-                let run = info_of(&format!("--seconds-to-stream {duration} {flags}")).settings;
+                let run = info_of(&format!("--seconds-to-stream {duration} {flags}")).spec;
                 check(
                     "--slo",
                     &[limit.parse().unwrap()],

@@ -5,15 +5,15 @@ use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 
-use crate::analysis::results::timeline::WholeTimeline;
-use crate::files::{
+use crate::base::measure::PercentileRow;
+use crate::base::units::Rate;
+use crate::report;
+use crate::results::files::{
     Hlog, PartialFile, RateCsv, finish_partial, partial_name, rate_json, read_run_comment,
 };
-use crate::measure::PercentileRow;
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
-use crate::output;
+use crate::results::result::StepReport;
+use crate::results::timeline::WholeTimeline;
+use crate::spec::info::RunInfo;
 
 /// The files that a consumer writes.
 pub(super) struct ConsumerPaths {
@@ -75,8 +75,7 @@ impl Files {
         step: &StepReport,
         timeline: &WholeTimeline,
     ) -> io::Result<()> {
-        let intervals =
-            output::intervals_csv(&info.settings.consumer_args.percentiles, &timeline.rows);
+        let intervals = report::intervals_csv(&info.spec.timing.percentiles, &timeline.rows);
         write_partial(&self.intervals, &intervals)?;
         if self.consumers.len() > 1 {
             self.write_merged_rows(&timeline.cumulative)?;

@@ -1,6 +1,6 @@
 //! Measures how much the memory use of producers and consumers grows during a run.
 
-use crate::analysis::results::timeline::TimelineRow;
+use crate::results::timeline::TimelineRow;
 
 /// The minimum number of timeline intervals needed to compute the memory growth.
 const MIN_INTERVALS: usize = 10;

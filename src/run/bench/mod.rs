@@ -2,6 +2,7 @@
 //! [`Session`] makes each of them through `run`. The `recorder` notes what happens, and
 //! `conclusion` takes the answer and the exit code from that record.
 
+mod archive;
 mod auto;
 pub(crate) mod capacity;
 mod conclusion;
@@ -29,15 +30,16 @@ use std::path::PathBuf;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::Failure;
-use crate::model::config::OutputArgs;
-use crate::model::info::RunInfo;
-use crate::model::units::Rate;
+use crate::base::exit::Failure;
+use crate::base::units::Rate;
+use crate::spec::GivenTiming;
+use crate::spec::info::RunInfo;
+use crate::spec::options::OutputArgs;
 use files::Files;
 use problem::Problem;
 
 pub(crate) use console::Console;
-pub(crate) use recorder::Recorder;
+pub(crate) use recorder::{Beginning, Recorder};
 pub(crate) use session::{Session, now};
 
 /// The validated configuration of one sweep.
@@ -69,6 +71,13 @@ impl Config {
             invocation.subdirectory = Some(name.to_owned());
         }
         config
+    }
+
+    /// This configuration with another timing.
+    fn retimed(&self, timing: GivenTiming) -> Result<Self, Failure> {
+        let mut config = self.clone();
+        config.info.spec = config.info.spec.resolve(timing)?;
+        Ok(config)
     }
 
     /// Names a run of this sweep in a message: `rate 500 (100 ms)`.
@@ -105,17 +114,30 @@ pub(crate) enum BenchError {
         /// What happened to the child.
         problem: Problem,
     },
+    /// Another error ended a run in which a consumer had reported a loss.
+    #[error("{error}; before that, {loss}")]
+    AfterLoss {
+        error: Box<BenchError>,
+        /// The name of the run.
+        run: String,
+        loss: String,
+    },
 }
 
 impl BenchError {
     pub(crate) fn is_interruption(&self) -> bool {
-        matches!(self, Self::Interrupted | Self::CutShort { .. })
+        match self {
+            Self::Interrupted | Self::CutShort { .. } => true,
+            Self::AfterLoss { error, .. } => error.is_interruption(),
+            _ => false,
+        }
     }
 
     /// Describes the loss that the run had found when it ended, if it had found one.
     pub(crate) fn loss(&self) -> Option<String> {
         match self {
             Self::CutShort { loss } => loss.clone(),
+            Self::AfterLoss { run, loss, .. } => Some(format!("{run}: {loss}")),
             Self::Role {
                 problem: Problem::Loss(_),
                 ..

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::exit::Exit;
+use crate::base::exit::Exit;
 
 /// Why a child process failed the run. Each message is worded to follow the process's name.
 #[derive(Debug, thiserror::Error)]

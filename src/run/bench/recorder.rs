@@ -1,25 +1,34 @@
 //! Keeps the record of the running command and its summaries up to date on the disk.
 //!
-//! The record has its partial name until a run has finished. So if the command ends sooner, the
-//! earlier command's record and report are still there.
+//! The record has its partial name until a run has finished.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
-use super::earlier::{discard_reports, is_foreign};
+use super::archive::{EarlierFiles, Moved};
+use super::earlier::discard_report;
 use super::{BenchError, Config};
-use crate::exit::{Exit, Failure};
-use crate::files::ownership::{Origin, SUMMARY};
-use crate::files::{PartialFile, remove_if_exists};
-use crate::model::groups::loss_cause;
-use crate::model::record::{
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::Rate;
+use crate::judge::Run;
+use crate::report::{self, SummedSweep};
+use crate::results::files::ownership::{Origin, SUMMARY, is_foreign};
+use crate::results::files::{PartialFile, remove_if_exists};
+use crate::results::groups::loss_cause;
+use crate::results::record::{
     BaselineRecord, CommandKind, ComparisonRecord, Ending, InvocationKey, Record, RunRecord,
     RunState, SweepRecord,
 };
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
-use crate::output::{self, SummedSweep};
+
+/// How a command relates to the latest one in its output directory.
+#[derive(Clone, Copy)]
+pub(crate) enum Beginning {
+    New,
+    Resumed,
+    /// `--resume` was given, but the latest command finished no run or had another plan.
+    NothingToResume,
+}
 
 pub(crate) struct Recorder {
     output_dir: PathBuf,
@@ -28,10 +37,10 @@ pub(crate) struct Recorder {
     finished: BTreeMap<usize, SummedSweep>,
     /// Removes secrets from an error, since results are passed around.
     redact: fn(&str) -> String,
-    /// The partial record of an earlier command, which a refused command puts back.
-    earlier_partial: Option<Vec<u8>>,
+    /// The earlier results that this command has moved away. A refused command puts them back.
+    moved: Vec<Moved>,
     is_saved: bool,
-    has_replaced_reports: bool,
+    has_discarded_report: bool,
 }
 
 impl Recorder {
@@ -55,13 +64,13 @@ impl Recorder {
             ending: None,
         };
         Self {
-            earlier_partial: fs::read(output_dir.join(Record::PARTIAL_FILE)).ok(),
             output_dir,
             record,
             finished: BTreeMap::new(),
             redact,
+            moved: Vec::new(),
             is_saved: false,
-            has_replaced_reports: false,
+            has_discarded_report: false,
         }
     }
 
@@ -129,27 +138,21 @@ impl Recorder {
     }
 
     /// Records a result whose files are in place.
-    pub(super) fn add_result(&mut self, config: &Config, step: &StepReport) {
-        let mut run = RunRecord::new(step.rate, RunState::Finished);
-        if step.is_lossy() {
-            run.loss = Some(loss_cause(&step.consumer, &step.subscriptions).to_string());
+    pub(super) fn add_result(&mut self, config: &Config, run: &Run) {
+        let mut record = RunRecord::new(run.rate(), RunState::Finished);
+        if run.measured.is_lossy() {
+            record.loss =
+                Some(loss_cause(&run.measured.consumer, &run.measured.subscriptions).to_string());
         }
-        self.set_run(config, run);
+        self.set_run(config, record);
         let index = self.index_of(config);
-        let mut steps = self
-            .finished
-            .remove(&index)
-            .map(|sweep| sweep.steps)
-            .unwrap_or_default();
-        steps.retain(|earlier| earlier.rate != step.rate);
-        steps.push(step.clone());
-        steps.sort_by_key(|step| step.rate);
-        let sweep = SummedSweep {
-            info: config.info.clone(),
+        let sweep = self.finished.entry(index).or_insert(SummedSweep {
             repetition: config.repetition.unwrap_or(1),
-            steps,
-        };
-        self.finished.insert(index, sweep);
+            runs: Vec::new(),
+        });
+        sweep.runs.retain(|earlier| earlier.rate() != run.rate());
+        sweep.runs.push(run.clone());
+        sweep.runs.sort_by_key(Run::rate);
     }
 
     pub(super) fn begin_run(&mut self, config: &Config, rate: Rate) -> io::Result<()> {
@@ -157,8 +160,8 @@ impl Recorder {
         self.save()
     }
 
-    pub(super) fn finish_run(&mut self, config: &Config, step: &StepReport) -> io::Result<()> {
-        self.add_result(config, step);
+    pub(super) fn finish_run(&mut self, config: &Config, run: &Run) -> io::Result<()> {
+        self.add_result(config, run);
         self.save()?;
         self.write_summaries(config)
     }
@@ -216,11 +219,26 @@ impl Recorder {
 
     fn take_back(&mut self) -> io::Result<()> {
         self.is_saved = false;
-        let partial = self.output_dir.join(Record::PARTIAL_FILE);
-        match &self.earlier_partial {
-            Some(bytes) => PartialFile::write_whole(&partial, bytes),
-            None => remove_if_exists(&partial),
+        remove_if_exists(&self.output_dir.join(Record::PARTIAL_FILE))?;
+        for moved in self.moved.drain(..) {
+            moved.put_back()?;
         }
+        Ok(())
+    }
+
+    /// Moves away the results of earlier commands, and any others that the planned runs would
+    /// replace. This must precede the first [`Self::save`].
+    pub(crate) fn make_room(&mut self, beginning: Beginning) -> io::Result<()> {
+        let earlier = EarlierFiles::find(&self.output_dir, &self.record);
+        let would_replace = match beginning {
+            Beginning::New => earlier.has_findings(),
+            Beginning::Resumed => false,
+            Beginning::NothingToResume => earlier.has_finished_run(),
+        };
+        if would_replace {
+            self.moved.push(earlier.move_away()?);
+        }
+        Ok(())
     }
 
     pub(crate) fn save(&mut self) -> io::Result<()> {
@@ -229,9 +247,9 @@ impl Recorder {
         PartialFile::write_whole(&file, json.as_bytes())?;
         if self.record.has_results() {
             remove_if_exists(&self.output_dir.join(Record::PARTIAL_FILE))?;
-            if !self.has_replaced_reports {
-                discard_reports(&self.output_dir, &self.record)?;
-                self.has_replaced_reports = true;
+            if !self.has_discarded_report {
+                discard_report(&self.output_dir)?;
+                self.has_discarded_report = true;
             }
         }
         self.is_saved = true;
@@ -244,22 +262,23 @@ impl Recorder {
         let Some(sweep) = self.finished.get(&index) else {
             return Ok(());
         };
-        let csv = output::summary_csv(&sweep.info, &sweep.steps);
+        let csv = report::summary_csv(&sweep.runs);
         PartialFile::write_whole(&config.output.output_dir.join(SUMMARY), &csv)?;
 
         let file = self.output_dir.join(SUMMARY);
         if self.record.has_variants() && !is_foreign(&file) {
             let sweeps: Vec<_> = self.finished.values().collect();
-            PartialFile::write_whole(&file, &output::summary_of_variants(&sweeps))?;
+            PartialFile::write_whole(&file, &report::summary_of_variants(&sweeps))?;
         }
         Ok(())
     }
 
     #[cfg(test)]
-    pub(super) fn into_steps(self) -> Vec<StepReport> {
+    pub(super) fn into_steps(self) -> Vec<crate::results::result::StepReport> {
         self.finished
             .into_values()
-            .flat_map(|sweep| sweep.steps)
+            .flat_map(|sweep| sweep.runs)
+            .map(|run| run.measured)
             .collect()
     }
 }

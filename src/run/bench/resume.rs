@@ -2,22 +2,23 @@
 //! run that ended with a loss is kept too, because running it again would erase that finding.
 
 use super::earlier::discard_partial;
-use super::{BenchError, Config, Recorder, Session};
-use crate::analysis::{Experiment, Figures, Finder, RunResult};
-use crate::exit::Failure;
-use crate::model::record::{CommandKind, Ending, InvocationKey, Record, RunState, SweepRecord};
-use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
-use crate::terminal::console::{eprint_warning, print_wrapped};
+use super::{Beginning, BenchError, Config, Recorder, Session};
+use crate::base::exit::Failure;
+use crate::console::terminal::{eprint_warning, print_wrapped};
+use crate::judge::Run;
+use crate::results::record::{CommandKind, Ending, InvocationKey, Record, RunState, SweepRecord};
+use crate::results::{Experiment, Figures, Finder, RunResult};
+use crate::spec::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
 
 /// Continues the latest bench, and removes the kept rates from `sweeps`. All results of that bench
 /// are kept, even of rates that aren't asked for now.
-pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(), Failure> {
+pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<Beginning, Failure> {
     session.recorder.plan(sweeps);
     let Some(earlier) = latest_command(session)? else {
-        return Ok(());
+        return Ok(Beginning::NothingToResume);
     };
     if !can_continue(&earlier, session, sweeps)? {
-        // Only the record knows of such a loss, and a new bench would replace the record.
+        // A new bench would take the place of the one that has lost messages, and may pass.
         if !earlier.lost_runs().is_empty() && earlier.directory == session.recorder.output_dir() {
             return Err(Failure::usage(format!(
                 "--resume: the latest command in {} lost messages, and had other options; give the \
@@ -25,7 +26,7 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
                 earlier.directory.display()
             )));
         }
-        return Ok(());
+        return Ok(Beginning::NothingToResume);
     }
 
     let invocation = &earlier.record.invocation;
@@ -48,7 +49,7 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
     }
     let left: usize = sweeps.iter().map(|config| config.rates.len()).sum();
     print_wrapped(&format!("rates finished: {kept}, left: {left}"));
-    Ok(())
+    Ok(Beginning::Resumed)
 }
 
 /// The latest command in the output directory.
@@ -120,7 +121,7 @@ fn can_continue(
 }
 
 /// Whether a plain sweep is `planned` beside the repetitions or transports of a finished bench. It
-/// then replaces none of their results.
+/// is then a new bench, and no mistaken attempt to continue.
 fn fits_beside(earlier: &Record, planned: &Record) -> bool {
     let names = varied_names(earlier.variants());
     let is_finished = earlier.ending == Some(Ending::Finished);
@@ -206,7 +207,7 @@ fn keep_results(recorder: &mut Recorder, results: &[RunResult], config: &mut Con
                 .begun
                 .clone_from(&finished.info.origin.begun);
             config.rates.retain(|&rate| rate != finished.result.rate);
-            recorder.add_result(config, &finished.result);
+            recorder.add_result(config, &Run::new(finished.clone(), &config.info.goals));
             kept += 1;
         }
     }

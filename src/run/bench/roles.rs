@@ -9,19 +9,19 @@ use tokio::time::Instant;
 
 use super::deadlines::IdleTimeout;
 use super::problem::Problem;
-use crate::launch::Worker;
-use crate::measure::{Commit, Lateness};
-use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction, Transfers};
-use crate::model::cost::bill::{Loads, RoleLoads};
-use crate::model::events::{Consumed, Ended, Produced, ProducerSummary};
-use crate::model::groups::{Assignment, received_by_all};
-use crate::model::lease::{LeaseLoss, LostLease};
-use crate::model::result::Process;
-use crate::model::role::{Kind, Role, ready_timeout};
-use crate::model::run::RunSettings;
-use crate::model::units::Rate;
-use crate::process::child::ChildEvent;
-use crate::roles::Timeout;
+use crate::base::measure::{Commit, Lateness};
+use crate::base::units::{Rate, grouped};
+use crate::console::process::child::ChildEvent;
+use crate::results::bandwidth::{BandwidthLimit, ClientLimit, Direction, Transfers};
+use crate::results::cost::bill::{Loads, RoleLoads};
+use crate::results::events::{Consumed, Ended, Produced, ProducerSummary};
+use crate::results::groups::received_by_all;
+use crate::results::lease::{LeaseLoss, LostLease};
+use crate::results::result::Process;
+use crate::run::launch::Worker;
+use crate::run::roles::Timeout;
+use crate::spec::role::{Instruction, Kind, Role, ready_timeout};
+use crate::spec::{Assignment, RunSpec};
 
 /// The final report of a process.
 pub(super) enum FinalReport {
@@ -68,6 +68,8 @@ pub(super) struct RoleProcess {
     /// or because it was still running shortly after an interruption.
     pub(super) is_asked_to_end: bool,
     pub(super) lost_lease: Option<LeaseLoss>,
+    /// How many lost messages a consumer has counted; `None` until it reports a loss.
+    pub(super) lost_messages: Option<u64>,
     /// The commits that a consumer has received, with their lateness, for estimating the latency's
     /// trend.
     pub(super) commits: Vec<Commit>,
@@ -84,15 +86,16 @@ impl RoleProcess {
             has_ended: false,
             kind: role.kind,
             number: role.number,
-            assignment: role.info.settings.assignment_of(role.number),
+            assignment: role.spec.assignment_of(role.number),
             is_ready: false,
-            idle: IdleTimeout::new(ready_timeout(&role.info)),
+            idle: IdleTimeout::new(ready_timeout(&role.spec, role.deadlines)),
             messages: 0,
             interval: None,
             unanswered: Duration::ZERO,
             drain: None,
             is_asked_to_end: false,
             lost_lease: None,
+            lost_messages: None,
             commits: Vec::new(),
             loads: None,
             transfers: Transfers::default(),
@@ -105,9 +108,9 @@ impl RoleProcess {
         self.drain.as_ref().map(|drain| drain.ends(self.unanswered))
     }
 
-    pub(super) fn ask_to_end(&mut self) {
+    pub(super) async fn ask_to_end(&mut self) {
         self.is_asked_to_end = true;
-        self.worker.ask_to_end();
+        self.worker.instruct(Instruction::Stop).await;
     }
 
     /// The summary of a producer that has given its final report.
@@ -226,18 +229,32 @@ impl Roles {
     }
 
     /// Collects how late the commits arrived, in one series per table and consumer group.
-    pub(super) fn lateness(&self, run: &RunSettings) -> Vec<Lateness> {
-        let pacing = run.arrival.pacing();
+    pub(super) fn lateness(&self, spec: &RunSpec) -> Vec<Lateness> {
+        let pacing = spec.workload.arrival.pacing();
         let mut by_assignment = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = by_assignment
                 .entry(consumer.assignment)
-                .or_insert_with(|| Lateness::new(run.commit_interval.as_duration(), pacing));
+                .or_insert_with(|| Lateness::new(spec.commit_interval().as_duration(), pacing));
             for &commit in &consumer.commits {
                 lateness.add(commit);
             }
         }
         by_assignment.into_values().collect()
+    }
+
+    /// Describes the largest loss that a consumer has reported, if any has.
+    pub(super) fn reported_loss(&self) -> Option<String> {
+        let processes = self.processes.iter();
+        let consumer = processes.max_by_key(|process| process.lost_messages)?;
+        let what = match consumer.lost_messages? {
+            0 => "committed messages".to_owned(),
+            count => format!("at least {} committed messages", grouped(count)),
+        };
+        Some(format!(
+            "the {} had found that {what} were lost",
+            consumer.name
+        ))
     }
 
     pub(super) fn lost_leases(&self) -> Vec<LostLease> {
@@ -337,9 +354,9 @@ impl Roles {
     }
 
     /// Asks the running processes of a kind to end.
-    pub(super) fn ask_to_end(&mut self, kind: Kind) {
+    pub(super) async fn ask_to_end(&mut self, kind: Kind) {
         for process in self.running().filter(|process| process.kind == kind) {
-            process.ask_to_end();
+            process.ask_to_end().await;
         }
     }
 

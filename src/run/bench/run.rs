@@ -5,17 +5,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::step::{Measurement, Step};
 use super::{BenchError, Config, Console, Files, Recorder, earlier, unless_stopped};
-use crate::files::prepare_directory;
-use crate::launch::Launcher;
-use crate::model::groups::loss_cause;
-use crate::model::result::{FaultCount, StepReport};
-use crate::model::units::Rate;
-use crate::output;
-use crate::terminal::console::{print_json, print_verbatim};
+use crate::base::units::Rate;
+use crate::console::terminal::{print_json, print_verbatim};
+use crate::judge::Run;
+use crate::report::summary_json;
+use crate::results::files::prepare_directory;
+use crate::results::groups::loss_cause;
+use crate::results::result::FaultCount;
+use crate::results::timeline::WholeTimeline;
+use crate::run::launch::Launcher;
 use crate::transport::Transport;
 
 /// One rate of a sweep, and all that it takes to measure it.
-pub(super) struct Run<'a> {
+pub(super) struct RunTask<'a> {
     pub(super) config: &'a Config,
     pub(super) rate: Rate,
     pub(super) transport: &'a dyn Transport,
@@ -26,9 +28,9 @@ pub(super) struct Run<'a> {
     pub(super) recorder: &'a mut Recorder,
 }
 
-impl Run<'_> {
+impl RunTask<'_> {
     /// Makes the run, and records what became of it.
-    pub(super) async fn execute(mut self) -> Result<StepReport, BenchError> {
+    pub(super) async fn execute(mut self) -> Result<Run, BenchError> {
         self.recorder.begin_run(self.config, self.rate)?;
         let transport = self.transport;
         let outcome = tokio::select! {
@@ -42,7 +44,7 @@ impl Run<'_> {
         outcome
     }
 
-    async fn measure_and_clean_up(&mut self) -> Result<StepReport, BenchError> {
+    async fn measure_and_clean_up(&mut self) -> Result<Run, BenchError> {
         prepare_directory(&self.config.output.output_dir)?;
         let topics = self.prepare_topics().await?;
         let step = self.measure(topics).await?;
@@ -58,9 +60,9 @@ impl Run<'_> {
 
     /// Prepares the empty tables or Kafka topics of a rate, and returns their names.
     async fn prepare_topics(&self) -> Result<Vec<String>, BenchError> {
-        let run = &self.config.info.settings;
-        let topics = unless_stopped(self.stop, self.transport.prepare(run, self.rate)).await?;
-        if self.config.output.keep_data && self.config.info.environment.kafka.is_some() {
+        let spec = &self.config.info.spec;
+        let topics = unless_stopped(self.stop, self.transport.prepare(spec, self.rate)).await?;
+        if self.config.output.keep_data && self.config.info.spec.kafka().is_some() {
             // The user needs the topics' names, since they are random.
             let names = topics.join(", ");
             let rate = self.rate;
@@ -71,20 +73,20 @@ impl Run<'_> {
 
     /// Deletes the data of a finished rate.
     async fn clean_up_topics(&self) -> Result<(), BenchError> {
-        let run = &self.config.info.settings;
-        let cleaned = unless_stopped(self.stop, self.transport.clean_up(run, self.rate)).await;
+        let spec = &self.config.info.spec;
+        let cleaned = unless_stopped(self.stop, self.transport.clean_up(spec, self.rate)).await;
         if matches!(cleaned, Err(BenchError::Interrupted)) {
-            self.transport.abandon(run, self.rate).await;
+            self.transport.abandon(spec, self.rate).await;
         }
         cleaned
     }
 
     /// Runs the rate over its empty tables and writes its files.
-    async fn measure(&mut self, topics: Vec<String>) -> Result<StepReport, BenchError> {
+    async fn measure(&mut self, topics: Vec<String>) -> Result<Run, BenchError> {
         let config = self.config;
         let rate = self.rate;
         let directory = &config.output.output_dir;
-        let files = Files::new(directory, rate, config.info.settings.all_consumers());
+        let files = Files::new(directory, rate, config.info.spec.all_consumers());
         earlier::discard_partial(directory, &[rate])?;
 
         let faults_before = self.transport.faults();
@@ -102,14 +104,15 @@ impl Run<'_> {
         let faults = FaultCount::since(self.transport.faults(), &faults_before);
 
         let written = match measured {
-            Ok(mut measurement) => {
-                measurement.report.faults = faults;
-                self.console.step_ended(
-                    &config.name_of(rate),
-                    &measurement.report,
-                    &measurement.timeline.rows,
-                );
-                self.write_results(&files, measurement)
+            Ok(Measurement {
+                mut report,
+                timeline,
+            }) => {
+                report.faults = faults;
+                let run = Run::just_measured(&config.info, report);
+                self.console
+                    .step_ended(&config.name_of(rate), &run, &timeline.rows);
+                self.write_results(&files, run, &timeline)
             }
             Err(error) => {
                 self.console.step_failed(&config.name_of(rate), &faults);
@@ -117,7 +120,7 @@ impl Run<'_> {
             }
         };
         if written.is_err() && !config.output.keep_data {
-            self.transport.abandon(&config.info.settings, rate).await;
+            self.transport.abandon(&config.info.spec, rate).await;
         }
         written
     }
@@ -127,11 +130,12 @@ impl Run<'_> {
     fn write_results(
         &mut self,
         files: &Files,
-        measurement: Measurement,
-    ) -> Result<StepReport, BenchError> {
+        run: Run,
+        timeline: &WholeTimeline,
+    ) -> Result<Run, BenchError> {
         let config = self.config;
-        let Measurement { report, timeline } = measurement;
-        files.write(&config.info, &report, &timeline)?;
+        let report = &run.measured;
+        files.write(&config.info, report, timeline)?;
         if report.producer.interrupted {
             let mut loss = None;
             if report.is_lossy() {
@@ -143,10 +147,10 @@ impl Run<'_> {
 
         earlier::discard_finished(&config.output.output_dir, &[self.rate])?;
         files.promote()?;
-        self.recorder.finish_run(config, &report)?;
+        self.recorder.finish_run(config, &run)?;
         if config.output.json {
-            print_json(&output::summary_json(&config.info, &report));
+            print_json(&summary_json(&run));
         }
-        Ok(report)
+        Ok(run)
     }
 }

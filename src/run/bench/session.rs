@@ -8,15 +8,15 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use tokio_util::sync::CancellationToken;
 
-use super::run::Run;
-use super::{BenchError, Config, Console, Recorder, earlier, unless_stopped};
-use crate::analysis::Experiment;
-use crate::exit::{Failure, interrupted};
-use crate::input::Rereadable;
-use crate::launch::Launcher;
-use crate::model::result::StepReport;
-use crate::model::run::Timing;
-use crate::model::units::Rate;
+use super::run::RunTask;
+use super::{Beginning, BenchError, Config, Console, Recorder, earlier, unless_stopped};
+use crate::base::exit::{Failure, interrupted};
+use crate::base::input::Rereadable;
+use crate::base::units::Rate;
+use crate::judge::Run;
+use crate::results::Experiment;
+use crate::run::launch::Launcher;
+use crate::spec::GivenTiming;
 use crate::transport::Transport;
 
 /// How long an interrupted bench goes on storing its results.
@@ -31,9 +31,7 @@ pub(crate) struct Session {
     pub(crate) recorder: Recorder,
     /// The timing as the user gave it, without the defaults that depend on other settings. The
     /// searches change it from run to run.
-    pub(crate) given_timing: Timing,
-    /// The value of `--poll-interval-ms`. Its default depends on the commit interval.
-    pub(crate) given_poll_interval_ms: Option<u64>,
+    pub(crate) given_timing: GivenTiming,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,
     /// Keeps other benches out of the output directory.
@@ -48,18 +46,13 @@ impl Session {
         &self.variants[0]
     }
 
-    /// A copy of `config` with another timing.
-    pub(super) fn retimed(&self, config: &Config, timing: Timing) -> Result<Config, Failure> {
-        let mut config = config.clone();
-        config.info = config
-            .info
-            .with_timing(timing, self.given_poll_interval_ms)?;
-        Ok(config)
-    }
-
-    /// Checks and records the planned `sweeps`. All variants are checked now, so that none fails
-    /// after the others have run for a long time.
-    pub(super) async fn prepare(&mut self, sweeps: &[Config]) -> Result<(), Failure> {
+    /// Checks and records the planned `sweeps`, and makes room for their results. All variants are
+    /// checked now, so that none fails after the others have run for a long time.
+    pub(super) async fn prepare(
+        &mut self,
+        sweeps: &[Config],
+        beginning: Beginning,
+    ) -> Result<(), Failure> {
         earlier::check(self.recorder.output_dir(), sweeps)?;
         for config in &self.variants {
             self.check_topics(config).await?;
@@ -72,7 +65,11 @@ impl Session {
         }
 
         self.recorder.plan(sweeps);
-        earlier::announce(self.recorder.output_dir(), self.recorder.record());
+        let output_dir = self.recorder.output_dir();
+        earlier::warn_of_foreign_summary(output_dir, self.recorder.record());
+        self.recorder
+            .make_room(beginning)
+            .map_err(BenchError::Results)?;
         self.recorder.save().map_err(BenchError::Results)?;
         Ok(())
     }
@@ -82,18 +79,14 @@ impl Session {
         let transport = &self.transports[config.transport_index];
         unless_stopped(
             &self.stop,
-            transport.check(&config.info.settings, &config.rates),
+            transport.check(&config.info.spec, &config.rates),
         )
         .await
     }
 
     /// Measures one rate.
-    pub(super) async fn run(
-        &mut self,
-        config: &Config,
-        rate: Rate,
-    ) -> Result<StepReport, BenchError> {
-        let run = Run {
+    pub(super) async fn run(&mut self, config: &Config, rate: Rate) -> Result<Run, BenchError> {
+        let task = RunTask {
             config,
             rate,
             transport: &*self.transports[config.transport_index],
@@ -102,7 +95,7 @@ impl Session {
             console: &mut self.console,
             recorder: &mut self.recorder,
         };
-        Box::pin(run.execute()).await
+        Box::pin(task.execute()).await
     }
 
     /// The command's record so far, with the results that it has on the disk.

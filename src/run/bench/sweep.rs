@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 
 use super::resume::resume;
-use super::{BenchError, Config, Session, now};
-use crate::exit::Failure;
+use super::{Beginning, BenchError, Config, Session, now};
+use crate::base::exit::Failure;
 
 /// How a bench runs its variants.
 #[derive(Clone, Copy)]
@@ -41,10 +41,12 @@ impl SweepOptions {
 pub(crate) async fn run(session: &mut Session, options: SweepOptions) -> Result<(), Failure> {
     let rates = session.config().rates.clone();
     let mut sweeps = options.sweeps_of(&session.variants);
-    if options.resumes {
-        resume(session, &mut sweeps)?;
-    }
-    session.prepare(&sweeps).await?;
+    let beginning = if options.resumes {
+        resume(session, &mut sweeps)?
+    } else {
+        Beginning::New
+    };
+    session.prepare(&sweeps, beginning).await?;
     for sweep in &sweeps {
         // The summaries of resumed runs are written again, since the objective may have changed.
         session

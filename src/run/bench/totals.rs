@@ -1,16 +1,16 @@
 //! The summary of all processes of a role. Counts are summed. For durations that ran in parallel,
 //! the maximum is taken. Percentiles come from the merged histograms.
 
-use crate::measure::{Integrity, Percentiles, Sample};
-use crate::model::events::{
+use crate::base::measure::{Integrity, Percentiles, Sample};
+use crate::base::system::machine::ResourceUsage;
+use crate::results::events::{
     CheckpointCounts, Consumed, ConsumerSummary, Discovery, Produced, ProducerSummary,
     ProducerTimes, Requests, StoreClock, StoreStalls,
 };
-use crate::model::groups::SubscriptionReport;
-use crate::model::lease::LostLease;
-use crate::model::result::Process;
-use crate::model::run::RunSettings;
-use crate::system::machine::ResourceUsage;
+use crate::results::groups::SubscriptionReport;
+use crate::results::lease::LostLease;
+use crate::results::result::Process;
+use crate::spec::RunSpec;
 
 /// The summary of all producers; `None` if there are none. Takes the histograms out of `processes`.
 pub(super) fn producer(processes: &mut [Process<Produced>]) -> Option<ProducerSummary> {
@@ -43,16 +43,16 @@ pub(super) struct ConsumerTotals {
 /// Takes the histograms out of `processes`.
 pub(super) fn consumer(
     processes: &mut [Process<Consumed>],
-    run: &RunSettings,
+    spec: &RunSpec,
     lost_leases: &[LostLease],
 ) -> Option<ConsumerTotals> {
-    let percentiles = &run.consumer_args.percentiles;
-    let mut subscription_names = run.subscription.names();
+    let percentiles = &spec.timing.percentiles;
+    let mut subscription_names = spec.subscription_names().iter();
     let mut total_sample = Sample::default();
     let mut groups = Vec::new();
     let mut subscriptions = Vec::new();
 
-    let group_of = |process: &Process<Consumed>| run.assignment_of(process.number).group;
+    let group_of = |process: &Process<Consumed>| spec.assignment_of(process.number).group;
     for members in processes.chunk_by_mut(|a, b| group_of(a) == group_of(b)) {
         let sample = take_merged_sample(members);
         total_sample.merge(&sample);

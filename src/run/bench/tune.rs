@@ -3,14 +3,14 @@
 
 use std::cmp::Ordering;
 
-use super::{Config, Session};
-use crate::analysis::{ResultSet, RunContext, interval_name};
+use super::{Beginning, Config, Session};
+use crate::base::exit::Failure;
+use crate::base::units::{Rate, Seconds};
 use crate::cost::{Deployment, expense};
-use crate::exit::Failure;
-use crate::model::config::CommitInterval;
-use crate::model::result::StepReport;
-use crate::model::run::Timing;
-use crate::model::units::{Rate, Seconds};
+use crate::judge::{ResultSet, Run, interval_name};
+use crate::spec::GivenTiming;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
 
 /// Finds the cheapest run that is sustained and meets the objective of the session's configuration,
 /// and passes its settings to `on_found`. A run that confirms an interval lasts for `max_duration`
@@ -20,11 +20,11 @@ pub(crate) async fn run(
     rate: Rate,
     intervals: &[CommitInterval],
     max_duration: Seconds,
-    on_found: impl FnOnce(&RunContext),
+    on_found: impl FnOnce(&RunInfo),
 ) -> Result<(), Failure> {
     // An interval that the other options rule out is refused before anything is run.
     let configs = distinct_configs(session, rate, intervals)?;
-    session.prepare(&configs).await?;
+    session.prepare(&configs, Beginning::New).await?;
     announce(session, &configs, max_duration);
 
     let mut candidates = Vec::new();
@@ -38,7 +38,7 @@ pub(crate) async fn run(
     if experiment.loss().is_none()
         && let Some(chosen) = results.conclusion.winner()
     {
-        on_found(&results.sweeps[chosen].context);
+        on_found(results.sweeps[chosen].info());
     }
     Ok(())
 }
@@ -49,7 +49,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let mut trial_seconds = 0.0;
     let mut longer_runs = 0;
     for config in configs {
-        trial_seconds += config.info.settings.duration.as_f64();
+        trial_seconds += config.info.spec.timing.duration.as_f64();
         if allows_longer_run(config, max_duration) {
             longer_runs += 1;
         }
@@ -58,7 +58,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let seconds = trial_seconds + f64::from(longer_runs) * max_duration.as_f64();
     if longer_runs > 0 {
         session.console.announce_trials(trial_seconds, seconds);
-    } else if session.config().info.settings.until_decided {
+    } else if session.config().info.spec.timing.until_decided {
         let explanation = ", but each run ends as soon as its objective is decided";
         session.console.announce(seconds, explanation);
     } else {
@@ -68,9 +68,9 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
 
 /// Whether a longer run may follow an undecided trial with this configuration.
 fn allows_longer_run(config: &Config, max_duration: Seconds) -> bool {
-    let has_objective = !RunContext::new(&config.info).objective.is_empty();
-    let run = &config.info.settings;
-    has_objective && max_duration > run.duration && run.consumer_pause.is_none()
+    let has_objective = !config.info.goals.objective.is_empty();
+    let spec = &config.info.spec;
+    has_objective && max_duration > spec.timing.duration && spec.workload.consumer_pause.is_none()
 }
 
 /// The runs to try for all `intervals`. An interval that is given twice is tried once.
@@ -104,21 +104,21 @@ fn configs_for_interval(
     let name = interval_name(interval).replace(' ', "");
     let mut timing = session.given_timing;
     timing.commit_interval = interval;
-    let as_given = session.retimed(session.config(), timing)?;
+    let as_given = session.config().retimed(timing)?;
     let mut configs = vec![as_given.in_directory(&name)];
     if timing.group_commit.is_some() {
         return Ok(configs);
     }
 
-    let run = &as_given.info.settings;
-    timing.group_commit = Some(!run.has_group_commit);
-    if run.has_group_commit {
-        if run.producers > run.tables {
-            let ungrouped = session.retimed(session.config(), timing)?;
+    let spec = &as_given.info.spec;
+    timing.group_commit = Some(!spec.has_group_commit());
+    if spec.has_group_commit() {
+        if spec.workload.producers > spec.workload.tables {
+            let ungrouped = session.config().retimed(timing)?;
             configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
         }
     } else if Deployment::new(&as_given.info).suits_group_commit(rate) {
-        let grouped = session.retimed(session.config(), timing)?;
+        let grouped = session.config().retimed(timing)?;
         configs.push(grouped.in_directory(&format!("{name}-group")));
     }
     Ok(configs)
@@ -127,41 +127,41 @@ fn configs_for_interval(
 /// A commit interval, and the result of its last run.
 struct Candidate {
     config: Config,
-    step: StepReport,
+    run: Run,
 }
 
 impl Candidate {
     async fn run(session: &mut Session, config: Config, rate: Rate) -> Result<Self, Failure> {
         let info = &config.info;
-        let length = if info.settings.until_decided {
+        let length = if info.spec.timing.until_decided {
             ", until it is decided (--max-seconds limits that)"
         } else {
             ""
         };
-        let commits = RunContext::new(info).commits_name();
+        let commits = info.commits_name();
         session
             .console
             .note(&format!("commit interval {commits}{length}"));
 
-        let step = session.run(&config, rate).await?;
-        Ok(Self { config, step })
+        let run = session.run(&config, rate).await?;
+        Ok(Self { config, run })
     }
 
     /// Orders candidates from the cheapest to the most expensive.
     fn compare_expense(&self, other: &Self) -> Ordering {
-        let own_expense = expense(&self.step);
-        let other_expense = expense(&other.step);
+        let own_expense = expense(&self.run.measured);
+        let other_expense = expense(&other.run.measured);
         own_expense
             .partial_cmp(&other_expense)
             .unwrap_or(Ordering::Equal)
     }
 
     /// Whether the trial left the objective undecided, and a longer run can decide it.
-    fn needs_longer_run(&self, context: &RunContext, max_duration: Seconds) -> bool {
-        let step = &self.step;
-        context.assess(step).needs_longer_run()
-            && context.can_be_decided(step, max_duration)
-            && !self.config.info.settings.until_decided
+    fn needs_longer_run(&self, max_duration: Seconds) -> bool {
+        let run = &self.run;
+        run.assessment.needs_longer_run()
+            && run.can_be_decided(max_duration)
+            && !self.config.info.spec.timing.until_decided
     }
 
     /// Runs the candidate again, until the objective is decided or `max_duration` has passed.
@@ -170,16 +170,16 @@ impl Candidate {
         session: &mut Session,
         max_duration: Seconds,
     ) -> Result<(), Failure> {
-        let trial = &self.config.info.settings;
-        let mut timing = Timing {
-            commit_interval: trial.commit_interval,
-            group_commit: Some(trial.has_group_commit),
+        let trial = &self.config.info.spec;
+        let mut timing = GivenTiming {
+            commit_interval: trial.commit_interval(),
+            group_commit: Some(trial.has_group_commit()),
             ..session.given_timing
         };
         timing.limit_duration(max_duration);
-        let mut longer = session.retimed(&self.config, timing)?;
-        longer.info.settings.until_decided = true;
-        *self = Self::run(session, longer, self.step.rate).await?;
+        let mut longer = self.config.retimed(timing)?;
+        longer.info.spec.timing.until_decided = true;
+        *self = Self::run(session, longer, self.run.rate()).await?;
         Ok(())
     }
 }
@@ -195,18 +195,20 @@ async fn confirm(
         return Ok(());
     }
 
-    let context = RunContext::new(&session.config().info);
     candidates.sort_by(Candidate::compare_expense);
     // If any run lost messages, no candidate is rerun. The loss matters more than the choice of an
     // interval, and a rerun could overwrite the evidence.
-    if candidates.iter().any(|candidate| candidate.step.is_lossy()) {
+    if candidates
+        .iter()
+        .any(|candidate| candidate.run.measured.is_lossy())
+    {
         return Ok(());
     }
     for candidate in candidates {
-        if candidate.needs_longer_run(&context, max_duration) {
+        if candidate.needs_longer_run(max_duration) {
             candidate.run_until_decided(session, max_duration).await?;
         }
-        if context.assess(&candidate.step).passes() {
+        if candidate.run.assessment.passes() {
             break;
         }
     }

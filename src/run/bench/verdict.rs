@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::totals;
-use crate::analysis::machine_limits;
-use crate::analysis::results::timeline::TimelineRow;
-use crate::measure::Trend;
-use crate::model::cause::Cause;
-use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};
-use crate::model::groups::{SubscriptionReport, loss_cause};
-use crate::model::lease::LostLease;
-use crate::model::result::{Outcome, Process, Verdict};
-use crate::model::units::Rate;
+use crate::base::measure::Trend;
+use crate::base::units::Rate;
+use crate::results::cause::Cause;
+use crate::results::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};
+use crate::results::groups::{SubscriptionReport, loss_cause};
+use crate::results::lease::LostLease;
+use crate::results::machine::machine_limits;
+use crate::results::result::{Outcome, Process, Verdict};
+use crate::results::timeline::TimelineRow;
 
 /// The figures that a verdict is derived from.
 pub(super) struct Evidence<'a> {
@@ -234,7 +234,7 @@ impl Evidence<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::role::Kind;
+    use crate::spec::role::Kind;
     use serde_json::{Value, json};
 
     const GROWING: Trend = Trend::Growing {
@@ -305,7 +305,7 @@ mod tests {
     }
 
     /// A run of 20 s at 1,000 messages a second. Each test changes one thing about a healthy run.
-    struct Run {
+    struct Signs {
         producer: Value,
         consumer: Value,
         other_consumers: Vec<Value>,
@@ -314,7 +314,7 @@ mod tests {
         trend: Trend,
     }
 
-    impl Run {
+    impl Signs {
         fn healthy() -> Self {
             Self {
                 producer: healthy_producer(),
@@ -370,7 +370,7 @@ mod tests {
 
     #[test]
     fn a_healthy_rate_is_sustained() {
-        let verdict = Run::healthy().verdict();
+        let verdict = Signs::healthy().verdict();
 
         assert_eq!(verdict.outcome, Outcome::Sustained);
         assert!(verdict.reasons.is_empty(), "{verdict:?}");
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn the_trend_decides_despite_random_arrivals() {
-        let mut run = Run::healthy();
+        let mut run = Signs::healthy();
         run.producer["achieved_rate"] = json!(900.0);
 
         for (trend, outcome, is_tentative) in [
@@ -398,22 +398,22 @@ mod tests {
 
     #[test]
     fn a_run_without_a_trend_degrades_tentatively_if_it_is_plainly_behind() {
-        let late: fn(&mut Run) = |run| {
+        let late: fn(&mut Signs) = |run| {
             run.producer["achieved_rate"] = json!(950.0);
             run.timeline[19].send_delay = serde_json::from_value(latency(1_000_000)).unwrap();
         };
-        let behind: fn(&mut Run) = |run| {
+        let behind: fn(&mut Signs) = |run| {
             run.timeline[19].lag_us = Some(1_500_000);
             run.timeline[19].backlog = 1_500;
         };
-        let slow: fn(&mut Run) = |run| run.consumer["latency"]["p50_us"] = json!(11_000_000);
+        let slow: fn(&mut Signs) = |run| run.consumer["latency"]["p50_us"] = json!(11_000_000);
 
         for (change, reason) in [
             (late, "95.0 % of the target"),
             (behind, "1.50 s behind"),
             (slow, "raise --duration"),
         ] {
-            let mut run = Run::healthy();
+            let mut run = Signs::healthy();
             change(&mut run);
             assert_eq!(run.verdict().outcome, Outcome::Sustained, "{reason}");
 
@@ -428,7 +428,7 @@ mod tests {
 
     #[test]
     fn a_table_whose_keys_are_rare_is_not_behind_where_nothing_was_due() {
-        let mut run = Run::healthy();
+        let mut run = Signs::healthy();
         run.trend = Trend::Unknown;
         run.timeline[19].lag_us = Some(8_000_000);
 
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn messages_that_were_never_sent_degrade_a_rate_for_sure() {
-        let mut run = Run::healthy();
+        let mut run = Signs::healthy();
         run.producer["committed"] = json!(19_400);
         assert_eq!(run.verdict().outcome, Outcome::Degrading);
         assert!(!run.judged().is_tentative);
@@ -445,7 +445,7 @@ mod tests {
 
     #[test]
     fn an_undrained_rate_is_collapsed_or_with_gaps_lossy() {
-        let mut run = Run::healthy();
+        let mut run = Signs::healthy();
         run.collapse();
         run.consumer["integrity"]["streams"][0]["received"] = json!(15_000);
         run.consumer["integrity"]["streams"][0]["ended_with"] = json!(null);
@@ -470,7 +470,7 @@ mod tests {
             ("/unreadable", 1),
             ("/lost_files", 1),
         ] {
-            let mut run = Run::healthy();
+            let mut run = Signs::healthy();
             *run.consumer.pointer_mut(pointer).unwrap() = json!(value);
             assert_eq!(run.verdict().outcome, Outcome::Lossy, "{pointer}");
         }
@@ -478,7 +478,7 @@ mod tests {
 
     #[test]
     fn reasons_name_the_responsible_processes() {
-        let mut run = Run::healthy();
+        let mut run = Signs::healthy();
         run.other_consumers = vec![run.consumer.clone(), run.consumer.clone()];
         assert_eq!(run.verdict().to_string(), "sustained");
         run.other_consumers[1]["resources"]["cpu_seconds"] = json!(19.0);
@@ -497,7 +497,7 @@ mod tests {
 
     #[test]
     fn cpu_throttling_is_reported_at_sustained_rates_too() {
-        let mut run = Run::healthy();
+        let mut run = Signs::healthy();
         run.consumer["resources"]["cpu_quota"] = json!(0.1);
         run.consumer["resources"]["throttled_share"] = json!(0.04);
         assert_eq!(run.verdict().to_string(), "sustained");
@@ -511,13 +511,13 @@ mod tests {
 
     #[test]
     fn cpu_load_marks_failing_verdicts_and_a_pause_marks_all() {
-        let mut busy = Run::healthy();
+        let mut busy = Signs::healthy();
         busy.consumer["resources"]["cpu_seconds"] = json!(19.0);
         assert!(!busy.verdict().harness_bound);
         busy.trend = GROWING;
         assert_eq!(busy.verdict().to_string(), "degrading (slow client)");
 
-        let mut stood_still = Run::healthy();
+        let mut stood_still = Signs::healthy();
         stood_still.bench_pause_seconds = 12.0;
         assert_eq!(stood_still.verdict().to_string(), "sustained (slow client)");
         stood_still.collapse();
@@ -529,7 +529,7 @@ mod tests {
             "{verdict:?}"
         );
 
-        let mut stopped = Run::healthy();
+        let mut stopped = Signs::healthy();
         stopped.consumer["resources"]["longest_pause_seconds"] = json!(5.0);
         assert_eq!(stopped.verdict().to_string(), "sustained (slow client)");
         stopped.collapse();
@@ -546,7 +546,7 @@ mod tests {
 
     #[test]
     fn a_late_pacer_marks_a_verdict_only_if_it_is_the_cause() {
-        let mut late = Run::healthy();
+        let mut late = Signs::healthy();
         late.trend = GROWING;
         late.producer["send_delay"] = latency(300_000);
         assert!(late.verdict().harness_bound);

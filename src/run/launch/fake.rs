@@ -10,13 +10,13 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{Launcher, Worker};
-use crate::exit::Failure;
-use crate::model::events::Event;
-use crate::model::json;
-use crate::model::role::{Instruction, Kind, Role};
-use crate::process::child::ChildEvent;
-use crate::roles::bench_link::{self, BenchLink, InstructionSender};
-use crate::roles::{consumer, producer};
+use crate::base::exit::Failure;
+use crate::base::json;
+use crate::console::process::child::ChildEvent;
+use crate::results::events::Event;
+use crate::run::roles::bench_link::{self, BenchLink, InstructionSender};
+use crate::run::roles::{consumer, producer};
+use crate::spec::role::{Instruction, Kind, Role};
 use crate::transport::Topic;
 use crate::transport::memory::Memory;
 
@@ -53,7 +53,7 @@ impl Actor {
     /// Moves the start of a producer's schedule to now, so that a producer that starts late doesn't
     /// abandon its schedule.
     pub(crate) fn starting_now(self) -> Self {
-        let (instructions, mut bench) = bench_link::channel();
+        let (instructions, mut bench) = bench_link::channel(self.stop.clone());
         let unix_us = self.role.anchor.at_us(s3mq_clock::monotonic_ns());
         instructions.send(Instruction::StartAt { unix_us });
         bench.early_end = self.bench.early_end;
@@ -106,8 +106,8 @@ where
         // Round-trip the role through JSON, as happens when it is passed to another process.
         let role = json::parse(&serde_json::to_vec(role)?)?;
         let (events, reported) = mpsc::unbounded_channel();
-        let (instructions, bench) = bench_link::channel();
         let stop = CancellationToken::new();
+        let (instructions, bench) = bench_link::channel(stop.clone());
         let actor = Actor {
             role,
             stop: stop.clone(),
@@ -144,10 +144,6 @@ impl Worker for Task {
 
     async fn instruct(&mut self, instruction: Instruction) {
         self.instructions.send(instruction);
-    }
-
-    fn ask_to_end(&mut self) {
-        self.stop.cancel();
     }
 
     async fn end(mut self: Box<Self>) {

@@ -8,12 +8,12 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use super::{Launcher, Worker};
-use crate::exit::Failure;
-use crate::model::hosts::{HostFacts, RateHosts, StoreAccess};
-use crate::model::role::{Instruction, Role};
-use crate::process::child::{Child, ChildEvent};
-use crate::system::machine::LoadMeter;
-use crate::terminal::console::print_verbatim;
+use crate::base::exit::Failure;
+use crate::base::system::machine::LoadMeter;
+use crate::console::process::child::{Child, ChildEvent};
+use crate::console::terminal::print_verbatim;
+use crate::results::hosts::{HostFacts, RateHosts, StoreAccess};
+use crate::spec::role::{Instruction, Role};
 use s3mq_clock::Anchor;
 
 /// The environment variable in which a child gets its [`Role`], as JSON.
@@ -76,11 +76,7 @@ impl Launcher for Local {
     }
 
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
-        let mut role = role.clone();
-        // Only the server needs the fault rules, and they may be too large for an environment
-        // variable.
-        role.info.environment.faults = None;
-        let json = serde_json::to_string(&role)?;
+        let json = serde_json::to_string(role)?;
 
         // The first three arguments label the child in a list of processes.
         let mut arguments = vec![
@@ -117,13 +113,13 @@ impl Worker for Child {
     async fn instruct(&mut self, instruction: Instruction) {
         let json = serde_json::json!(instruction);
         self.write_to_stdin(&format!("{json}\n")).await;
+        if matches!(instruction, Instruction::Stop) {
+            self.resume();
+        }
     }
 
-    fn ask_to_end(&mut self) {
-        Child::ask_to_end(self);
-    }
-
-    async fn end(self: Box<Self>) {
-        Child::end(*self).await;
+    async fn end(mut self: Box<Self>) {
+        self.instruct(Instruction::Stop).await;
+        self.wait_or_kill().await;
     }
 }

@@ -12,12 +12,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::exit::Failure;
-use crate::model::hosts::{RateHosts, StoreAccess, WorkerSettings};
-use crate::model::record::Record;
-use crate::model::result::TransportKind;
-use crate::model::role::{Instruction, Role};
-use crate::process::child::ChildEvent;
+use crate::base::exit::Failure;
+use crate::console::process::child::ChildEvent;
+use crate::results::hosts::{RateHosts, StoreAccess};
+use crate::results::record::Record;
+use crate::spec::TransportKind;
+use crate::spec::info::WorkerSettings;
+use crate::spec::role::{Instruction, Role};
 use s3mq_clock::Anchor;
 
 /// Starts roles. The default methods suit roles on this host.
@@ -72,9 +73,6 @@ pub(crate) trait Worker: Send {
     /// Sends an instruction to the role. A role that has ended causes no error here, since
     /// [`next`](Self::next) reports its end.
     async fn instruct(&mut self, instruction: Instruction);
-
-    /// Asks the role to shut down cleanly. Its remaining events can still be read.
-    fn ask_to_end(&mut self);
 
     /// Ends the role within a few seconds.
     async fn end(self: Box<Self>);

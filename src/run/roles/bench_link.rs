@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
-use crate::model::role::Instruction;
+use crate::spec::role::Instruction;
 
-/// Creates the two ends of a link.
-pub(crate) fn channel() -> (InstructionSender, BenchLink) {
+/// Creates the two ends of a link. [`Instruction::Stop`] cancels `stop`.
+pub(crate) fn channel(stop: CancellationToken) -> (InstructionSender, BenchLink) {
     let sender = InstructionSender {
         start_us: watch::Sender::new(None),
         early_end: EarlyEnd::default(),
+        stop,
     };
     let link = BenchLink {
         start_us: sender.start_us.subscribe(),
@@ -25,6 +27,7 @@ pub(crate) fn channel() -> (InstructionSender, BenchLink) {
 pub(crate) struct InstructionSender {
     start_us: watch::Sender<Option<i64>>,
     early_end: EarlyEnd,
+    stop: CancellationToken,
 }
 
 impl InstructionSender {
@@ -34,6 +37,7 @@ impl InstructionSender {
                 self.start_us.send_replace(Some(unix_us));
             }
             Instruction::EndAfter { messages } => self.early_end.set(messages),
+            Instruction::Stop => self.stop.cancel(),
         }
     }
 }
@@ -84,7 +88,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_order_of_instructions_does_not_change_their_meaning() {
-        let (sender, mut link) = channel();
+        let (sender, mut link) = channel(CancellationToken::new());
         sender.send(Instruction::EndAfter { messages: 7 });
         sender.send(Instruction::StartAt { unix_us: 1_000 });
         drop(sender);
@@ -94,7 +98,7 @@ mod tests {
 
     #[test]
     fn the_earliest_of_several_ends_counts() {
-        let (sender, link) = channel();
+        let (sender, link) = channel(CancellationToken::new());
         for messages in [7, 5, 9] {
             sender.send(Instruction::EndAfter { messages });
         }
@@ -103,7 +107,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_role_does_not_wait_for_a_bench_that_is_gone() {
-        let (sender, mut link) = channel();
+        let (sender, mut link) = channel(CancellationToken::new());
         drop(sender);
         assert_eq!(link.start_us().await, None);
     }

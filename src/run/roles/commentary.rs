@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::measure::LatencySummary;
-use crate::model::amounts::latency;
-use crate::model::events::{ConsumerSummary, Ended, Event, ProducerSummary, ReceivedInterval};
-use crate::model::units::grouped;
-use crate::terminal::console::{eprint_warning, eprint_wrapped};
+use crate::base::amounts::latency;
+use crate::base::measure::LatencySummary;
+use crate::base::units::grouped;
+use crate::console::terminal::{eprint_warning, eprint_wrapped};
+use crate::results::events::{ConsumerSummary, Ended, Event, ProducerSummary, ReceivedInterval};
 
 /// A message may predate the consumer's start by this much without causing a warning. The tolerance
 /// is for roles that are launched together, but don't start at the same instant.

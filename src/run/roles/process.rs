@@ -2,27 +2,26 @@
 //! standard output.
 
 use std::io::{stderr, stdout};
+use std::pin::pin;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::bench_link::{self, BenchLink, EarlyEnd, InstructionSender};
+use super::bench_link::{self, BenchLink, InstructionSender};
 use super::commentary::{Commentary, OlderMessages, describe_interval};
 use super::producer::Start;
 use super::{consumer, producer};
-use crate::exit::{Exit, Failure, interrupted};
-use crate::model::events::Event;
-use crate::model::settings::{ConsumerSettings, ProducerSettings};
-use crate::process::signals;
-use crate::system::machine::watch_pauses;
-use crate::terminal::console::{
+use crate::base::exit::{Exit, Failure, interrupted};
+use crate::base::system::machine::watch_pauses;
+use crate::console::process::signals;
+use crate::console::terminal::{
     Progress, eprint_warning, eprint_wrapped, hide_events, is_terminal, print_event,
 };
+use crate::results::events::Event;
+use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 use crate::transport::Topic;
-use s3mq_clock::Anchor;
 
 /// How long a role may take to shut down gracefully after it was asked to stop. In this time it
 /// commits the messages that were handed over, and waits for its pending requests.
@@ -38,7 +37,6 @@ pub(crate) struct StandaloneOptions {
     pub(crate) quiet: bool,
     /// Whether progress and a summary take the place of the events.
     pub(crate) progress: bool,
-    pub(crate) exit_on_stdin_eof: bool,
     pub(crate) start_on_stdin: bool,
 }
 
@@ -62,10 +60,11 @@ impl Process {
     pub(crate) fn in_bench() -> Result<Self, Failure> {
         let (line_sender, lines) = mpsc::unbounded_channel();
         let exit_on_stdin_eof = true;
-        let stop = signals::watch_and_read(exit_on_stdin_eof, Some(line_sender))?;
-
-        let (instructions, bench) = bench_link::channel();
-        s3mq_seam::spawn(read_instructions(lines, instructions));
+        let signalled = signals::watch_and_read(exit_on_stdin_eof, Some(line_sender))?;
+        let stop = CancellationToken::new();
+        let (instructions, bench) = bench_link::channel(stop.clone());
+        let following = follow_bench(lines, instructions, signalled, stop.clone());
+        s3mq_seam::spawn(s3mq_seam::in_this_process(following));
         Ok(Self {
             stop,
             quiet: true,
@@ -89,22 +88,18 @@ impl Process {
         let mut own_start = Start::WhenReady;
         let stop = if options.start_on_stdin {
             let (line_sender, lines) = mpsc::unbounded_channel();
-            own_start = read_schedule(lines, options);
-            signals::watch_and_read(options.exit_on_stdin_eof, Some(line_sender))?
+            own_start = Start::OnStdin(lines);
+            let exit_on_stdin_eof = false;
+            signals::watch_and_read(exit_on_stdin_eof, Some(line_sender))?
         } else {
-            signals::watch(options.exit_on_stdin_eof)?
-        };
-        let older_messages = if options.exit_on_stdin_eof {
-            OlderMessages::Ignore
-        } else {
-            OlderMessages::Warn
+            signals::stop_token()?
         };
         Ok(Self {
             stop,
             quiet: options.quiet,
             bench: None,
             own_start,
-            older_messages,
+            older_messages: OlderMessages::Warn,
             prints_summary: options.progress || (!options.quiet && is_terminal(&stderr())),
         })
     }
@@ -118,7 +113,11 @@ impl Process {
         watch_pauses();
         let records = settings.records.as_deref();
         if !self.quiet
-            && let Some(warning) = settings.message.repetition_warning(records)
+            && let Some(warning) = settings
+                .spec
+                .workload
+                .message
+                .repetition_warning(settings.spec.producer_args(), records)
         {
             eprint_warning(&warning);
         }
@@ -175,26 +174,28 @@ impl Process {
     }
 }
 
-/// Starts a task that reads the input for `--start-on-stdin`, which is one number per line. The
-/// first line has the start time. With `--exit-on-stdin-eof`, a second line may have the number of
-/// messages after which to stop.
-fn read_schedule(mut lines: UnboundedReceiver<String>, options: StandaloneOptions) -> Start {
-    let (start_sender, line) = oneshot::channel();
-    let early_end = EarlyEnd::default();
-    let start = Start::OnStdin {
-        line,
-        early_end: early_end.clone(),
-    };
-    s3mq_seam::spawn(async move {
-        let _ = start_sender.send(lines.recv().await.unwrap_or_default());
-        if options.exit_on_stdin_eof
-            && let Some(line) = lines.recv().await
-            && let Ok(messages) = line.trim().parse()
-        {
-            early_end.set(messages);
+/// Follows the instructions of a bench, and cancels `stop` if the bench is gone.
+///
+/// A signal is only reported. A service manager sends it to the bench too, which then stops its
+/// roles in such an order that the messages in flight are still measured.
+async fn follow_bench(
+    lines: UnboundedReceiver<String>,
+    role: InstructionSender,
+    signalled: CancellationToken,
+    stop: CancellationToken,
+) {
+    let mut reading = pin!(read_instructions(lines, role));
+    tokio::select! {
+        biased;
+        // The end of standard input cancels `signalled` too. After an invalid line, only that end
+        // or a signal stops the role.
+        () = &mut reading => signalled.cancelled().await,
+        () = signalled.cancelled() => {
+            print_event(&Event::Signalled);
+            reading.await;
         }
-    });
-    start
+    }
+    stop.cancel();
 }
 
 /// Parses each line as an instruction, and forwards it to the role. Stops at the first invalid
@@ -206,17 +207,6 @@ async fn read_instructions(mut lines: UnboundedReceiver<String>, role: Instructi
         };
         role.send(instruction);
     }
-}
-
-/// Returns the `given` anchor if it was taken on this host since its last boot, else a new one.
-pub(crate) fn usable_anchor(given: &Anchor) -> Anchor {
-    if given.is_of_this_boot() {
-        return given.clone();
-    }
-    tracing::warn!(
-        "--clock-anchor was taken on another host or before a reboot; using this host's clock"
-    );
-    Anchor::now()
 }
 
 /// Runs `work` to its end, or until [`STOP_GRACE`] after `stop` was cancelled. Reports a failure as

@@ -1,8 +1,8 @@
 //! Errors for flags that are valid alone, but conflict with each other.
 
 use super::{MAX_LOCAL_PROCESSES, MAX_PROCESSES};
-use crate::exit::Failure;
-use crate::model::units::Seconds;
+use crate::base::exit::Failure;
+use crate::base::units::Seconds;
 use s3mq_queue::{SubscriptionName, SubscriptionType};
 
 /// Flags that can't be combined.

@@ -3,35 +3,18 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::measure::Percentiles;
-use crate::model::units::{count, parse_bytes};
-use s3mq_queue::command::ConsumerSettings;
+use crate::base::measure::Percentiles;
+use crate::base::units::{count, parse_bytes};
+use s3mq_queue::command::ConsumerOptions;
 
-/// The options that `consumer` and a bench share. A bench stores them with its results, and its
-/// consumers get them as they were given.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct StoredConsumerArgs {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct PercentileArgs {
     /// Percentiles to report in {rate}.intervals.csv, the JSON and the summary. {rate}.csv always
     /// has 50,75,85,95,99
     #[arg(long, value_name = "LIST", default_value_t = Percentiles::default())]
-    #[serde(with = "crate::model::text")]
-    #[schemars(
-        with = "String",
-        description = "The percentiles that `{rate}.intervals.csv`, the JSON and the summary report."
-    )]
     pub(crate) percentiles: Percentiles,
-}
-
-impl StoredConsumerArgs {
-    /// The options for a run on Kafka. Those that only tables have get their defaults.
-    pub(crate) fn for_kafka(&self) -> Self {
-        Self {
-            percentiles: self.percentiles.clone(),
-        }
-    }
 }
 
 /// The files that a consumer writes.
@@ -62,7 +45,7 @@ pub(crate) struct FlowArgs {
     #[arg(
         long,
         value_name = "COUNT",
-        default_value_t = ConsumerSettings::default().max_inflight_messages as u64,
+        default_value_t = ConsumerOptions::default().max_inflight_messages as u64,
         value_parser = count::<u64>(1..)
     )]
     pub(crate) max_inflight_messages: u64,

@@ -3,17 +3,18 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use clap::builder::ArgPredicate;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::exit::Failure;
-use crate::input::MAX_MESSAGE_BYTES;
-use crate::model::units::{parse_bytes, parse_number};
-use crate::model::workload::{
-    MAX_COMPRESSION_RATIO, Padding, PayloadFormat, Records, RowTable, STAMP_BYTES,
+use crate::base::exit::Failure;
+use crate::base::input::MAX_MESSAGE_BYTES;
+use crate::base::units::{parse_bytes, parse_number};
+use crate::spec::workload::{
+    MAX_COMPRESSION_RATIO, Padding, Payload, PayloadFormat, Records, RowTable, RowsInfo,
+    STAMP_BYTES,
 };
-use s3mq_queue::{DataCompression, DataEncoding, DataFormat, OptionalColumn};
+use s3mq_queue::command::{DataFormat, OptionalColumn};
+use s3mq_queue::{DataCompression, DataEncoding};
 
 /// None of the supported compressors finds repetitions that are further apart than this.
 pub(crate) const COMPRESSION_WINDOW_BYTES: f64 = (1 << 20) as f64;
@@ -28,14 +29,20 @@ pub struct MessageArgs {
     pub message_size: Option<usize>,
 
     /// Padding after the timestamp
-    #[arg(
-        long,
-        value_enum,
-        default_value = "text",
-        default_value_if("compression_ratio", ArgPredicate::IsPresent, "random")
-    )]
+    #[arg(long, value_enum, default_value = "random")]
     pub payload: Padding,
 
+    /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
+    /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
+    /// or Kafka's compression.type
+    #[arg(long, value_name = "RATIO", value_parser = parse_ratio, conflicts_with = "payload")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression_ratio: Option<f64>,
+}
+
+/// The options that `producer` and a bench share, and that results store as they were given.
+#[derive(Clone, Copy, Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
+pub struct StoredProducerArgs {
     /// Encoding of the Parquet column `data`
     #[arg(long, value_enum, default_value = "plain")]
     pub data_encoding: DataEncoding,
@@ -43,6 +50,16 @@ pub struct MessageArgs {
     /// Compression of the data files
     #[arg(long, value_enum, default_value = "none")]
     pub data_compression: DataCompression,
+}
+
+impl StoredProducerArgs {
+    /// The format for the queue's producer.
+    pub fn data_format(self) -> DataFormat {
+        DataFormat {
+            encoding: self.data_encoding,
+            compression: self.data_compression,
+        }
+    }
 }
 
 /// The number and the mean size of the records in a payload file.
@@ -53,27 +70,37 @@ pub(crate) struct RecordStats {
 }
 
 impl MessageArgs {
-    /// How data files are written.
-    pub fn data_format(&self) -> DataFormat {
-        DataFormat {
-            encoding: self.data_encoding,
-            compression: self.data_compression,
-        }
+    /// The generator of these messages.
+    pub fn generator(&self, seed: u64) -> Payload {
+        Payload::with_ratio(
+            self.message_size,
+            self.payload,
+            self.compression_ratio,
+            seed,
+        )
     }
 
     /// Returns a warning if repetition in the messages would make data files smaller than with real
     /// traffic. `records` is the content of the payload file, if there is one.
-    pub(crate) fn repetition_warning(&self, records: Option<&Records>) -> Option<String> {
+    pub(crate) fn repetition_warning(
+        &self,
+        producer: StoredProducerArgs,
+        records: Option<&Records>,
+    ) -> Option<String> {
         let stats = records.map(|records| RecordStats {
             count: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        self.data_file_warning(stats)
+        self.data_file_warning(producer, stats)
     }
 
     /// Like `repetition_warning`, but takes the number of the records and their mean size.
-    pub(crate) fn data_file_warning(&self, records: Option<RecordStats>) -> Option<String> {
-        if !matches!(self.data_compression, DataCompression::None) {
+    pub(crate) fn data_file_warning(
+        &self,
+        producer: StoredProducerArgs,
+        records: Option<RecordStats>,
+    ) -> Option<String> {
+        if producer.data_compression != DataCompression::None {
             return self.compression_warning("--data-compression", records);
         }
 
@@ -81,7 +108,7 @@ impl MessageArgs {
         // therefore shrinks the data unrealistically only if the file has a single record, whatever
         // that record's size.
         let count = records?.count;
-        if count == 1 && self.data_encoding != DataEncoding::Plain {
+        if count == 1 && producer.data_encoding != DataEncoding::Plain {
             return Some(repeated_records_warning(count, "--data-encoding"));
         }
         None
@@ -150,21 +177,6 @@ fn message_bytes<S: Serializer>(size: &Option<usize>, serializer: S) -> Result<S
     size.unwrap_or(STAMP_BYTES).serialize(serializer)
 }
 
-/// How well generated messages compress. The released [`MessageArgs`] can't take another field.
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct CompressibilityArgs {
-    /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
-    /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
-    /// or Kafka's compression.type
-    #[arg(
-        long,
-        value_name = "RATIO",
-        value_parser = parse_ratio,
-        conflicts_with_all = ["payload", "payload_file"]
-    )]
-    pub(crate) compression_ratio: Option<f64>,
-}
-
 fn parse_ratio(text: &str) -> Result<f64, String> {
     match parse_number(text) {
         Some(ratio) if (1.0..=MAX_COMPRESSION_RATIO).contains(&ratio) => Ok(ratio),
@@ -177,11 +189,15 @@ fn parse_ratio(text: &str) -> Result<f64, String> {
 
 /// Messages of the user's own.
 #[derive(Clone, Debug, Args)]
-pub struct PayloadFileArgs {
+pub(crate) struct PayloadFileArgs {
     /// Send the records of this file, pipe or s3://BUCKET/KEY in a loop. It holds lines or a JSON
     /// array, plain or gzip. Each producer keeps it in memory, so the limit is 1 GiB. Timestamps go
     /// to the column `due_us`, which a table has if it was created with this option
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["message_size", "payload"])]
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with_all = ["message_size", "payload", "compression_ratio"]
+    )]
     pub payload_file: Option<PathBuf>,
 
     /// How the records of --payload-file are delimited
@@ -191,47 +207,48 @@ pub struct PayloadFileArgs {
 
 impl PayloadFileArgs {
     /// Reads the file, if one was given. Returns an error if its records can't be sent.
-    pub fn read(&self) -> Result<Option<Records>, String> {
+    pub(crate) fn read(&self, key_field: Option<&str>) -> Result<Option<Records>, String> {
         let Some(path) = &self.payload_file else {
             return Ok(None);
         };
-        let records = Records::read(path, self.payload_format, MAX_MESSAGE_BYTES);
+        let records = Records::read(path, self.payload_format, key_field);
         records
             .map(Some)
             .map_err(|error| format!("--payload-file {}: {error}", path.display()))
     }
 
-    /// Like [`read`](Self::read), and checks that the records fit `table` if they are sent as rows.
-    pub(crate) fn read_for(&self, table: Option<&RowTable>) -> Result<Option<Records>, Failure> {
-        let records = self.read().map_err(Failure::usage)?;
-        if let Some(path) = &self.payload_file
-            && let Some(records) = &records
-            && let Some(table) = table
-        {
-            table.check(records).map_err(|error| {
-                Failure::usage(format!("--payload-file {}: {error}", path.display()))
-            })?;
-        }
-        Ok(records)
+    /// Checks that the file's `records` fit `table`, and describes them as its rows.
+    pub(crate) fn as_rows(
+        &self,
+        records: Option<&Records>,
+        table: Option<&RowTable>,
+    ) -> Result<Option<RowsInfo>, Failure> {
+        let (Some(path), Some(records), Some(table)) = (&self.payload_file, records, table) else {
+            return Ok(None);
+        };
+        let rows = table.check(records).map_err(|error| {
+            Failure::usage(format!("--payload-file {}: {error}", path.display()))
+        })?;
+        Ok(Some(rows))
     }
 
     /// The column that a table needs for the due times of these messages.
-    pub fn column(&self) -> Option<OptionalColumn> {
+    pub(crate) fn column(&self) -> Option<OptionalColumn> {
         self.payload_file.as_ref().map(|_| OptionalColumn::DueUs)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn warns_of_compressible_padding() {
         for (flags, is_warned) in [
-            ("--message-size 1000 --data-compression zstd", true),
+            ("--message-size 1000 --data-compression zstd", false),
             (
-                "--message-size 1000 --data-compression zstd --payload random",
-                false,
+                "--message-size 1000 --data-compression zstd --payload text",
+                true,
             ),
             (
                 "--message-size 1000 --data-compression zstd --compression-ratio 4",
@@ -240,15 +257,10 @@ mod tests {
             ("--message-size 1000 --data-encoding prefix", false),
             ("--data-compression lz4", false),
         ] {
-            assert_eq!(
-                info_of(flags)
-                    .content
-                    .message
-                    .repetition_warning(None)
-                    .is_some(),
-                is_warned,
-                "{flags}"
-            );
+            let spec = info_of(flags).spec;
+            let message = &spec.workload.message;
+            let warning = message.repetition_warning(spec.producer_args(), None);
+            assert_eq!(warning.is_some(), is_warned, "{flags}");
         }
     }
 }

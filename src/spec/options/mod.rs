@@ -17,26 +17,25 @@ use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::units::{Seconds, parse_ms, parse_number};
-use s3mq_queue::RetentionOptions;
+use crate::base::units::{Seconds, parse_ms, parse_number};
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::storage::Prefix;
 
 pub(crate) use conflict::FlagConflict;
-pub(crate) use consumer::{ConsumerFiles, FlowArgs, StoredConsumerArgs};
-pub(crate) use message::{
-    COMPRESSION_WINDOW_BYTES, CompressibilityArgs, RecordStats, compresses_too_well,
-};
-pub use message::{MessageArgs, PayloadFileArgs};
-pub use poll::{PollArgs, PollPolicy};
-pub use run::{ArrivalArgs, CheckpointArgs, KeyArgs, ProcessArgs, RetentionArgs, TimelineArgs};
+pub(crate) use consumer::{ConsumerFiles, FlowArgs, PercentileArgs};
+pub(crate) use message::PayloadFileArgs;
+pub(crate) use message::{COMPRESSION_WINDOW_BYTES, RecordStats, compresses_too_well};
+pub use message::{MessageArgs, StoredProducerArgs};
+pub(crate) use poll::{PollArgs, PollPolicy};
+pub(crate) use run::{ArrivalArgs, KeyArgs, ProcessArgs, RetentionArgs, TimelineArgs};
 pub(crate) use subscription::{
     KAFKA_ACK_INTERVAL, KAFKA_LEASE, Subscribed, repeatable_subscription,
 };
-pub use subscription::{SubscriptionArgs, WorkTime};
+pub(crate) use subscription::{SubscriptionArgs, WorkTime};
 
 /// The upper limit of `--preload-versions`. At 1,700 versions a second, adding this many takes more
 /// than an hour and a half.
-pub const MAX_PRELOADED_VERSIONS: u64 = 10_000_000;
+pub(crate) const MAX_PRELOADED_VERSIONS: u64 = 10_000_000;
 
 /// The longest time for which messages are sent at one rate with `--duration auto`.
 pub(crate) const MAX_UNTIL_DECIDED: Seconds = Seconds::whole(600);
@@ -48,7 +47,7 @@ pub(crate) const MAX_LOCAL_PROCESSES: u32 = 64;
 
 /// Where a bench writes.
 #[derive(Clone, Debug, Args)]
-pub struct OutputArgs {
+pub(crate) struct OutputArgs {
     /// Directory for the results. Earlier results in it stay, until a finished run needs the names
     /// of their files
     #[arg(long, value_name = "DIR", default_value = "benchmark-results")]
@@ -112,35 +111,24 @@ pub struct DeadlineArgs {
 }
 
 /// The default commit interval, in milliseconds.
-pub const DEFAULT_COMMIT_MS: u64 = 1000;
+pub(crate) const DEFAULT_COMMIT_MS: u64 = 1000;
 
 /// The shortest commit interval, which `auto` uses.
-pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::Cadence::MIN_INTERVAL;
+pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::command::Cadence::MIN_INTERVAL;
 
 /// How often producers commit.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct CommitArgs {
+pub(crate) struct CommitArgs {
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
     /// one is, at most once a millisecond. A full batch is committed sooner
     #[arg(long, value_name = "MS|auto", default_value_t = CommitInterval::DEFAULT)]
     pub autocommit_duration_ms: CommitInterval,
 }
 
-impl CommitArgs {
-    pub(crate) const AUTO: Self = Self {
-        autocommit_duration_ms: CommitInterval::Auto,
-    };
-
-    /// The commit interval; for `auto`, the shortest possible one.
-    pub fn interval(&self) -> Duration {
-        self.autocommit_duration_ms.as_duration()
-    }
-}
-
 /// How long messages are collected in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum CommitInterval {
+pub(crate) enum CommitInterval {
     /// Until the previous batch is committed.
     Auto,
     /// This many milliseconds, or longer if the store takes longer to commit.
@@ -156,6 +144,14 @@ impl CommitInterval {
         match self {
             Self::Ms(ms) => Duration::from_millis(ms),
             Self::Auto => AUTO_INTERVAL,
+        }
+    }
+
+    /// The interval in milliseconds; `None` for `auto`.
+    pub(crate) fn ms(self) -> Option<u64> {
+        match self {
+            Self::Ms(ms) => Some(ms),
+            Self::Auto => None,
         }
     }
 
@@ -213,10 +209,10 @@ impl fmt::Display for CommitInterval {
 
 /// Who commits the data files of several producers.
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct GroupCommitArgs {
-    /// Share commits with the table's other producers that use this option: once an interval, one
-    /// of them commits everyone's data files [default: in a bench, true with 4 or more producers on
-    /// a table, or with 2 or 3 whose commits would be less than 100 ms apart]
+pub(crate) struct GroupCommitArgs {
+    /// Share commits with the table's other producers: once an interval, one of them commits
+    /// everyone's data files [default: in a bench and in `send`, true with 4 or more producers on a
+    /// table, or with 2 or 3 whose commits would be less than 100 ms apart]
     #[arg(
         long,
         value_name = "BOOL",
@@ -228,17 +224,13 @@ pub struct GroupCommitArgs {
 }
 
 impl GroupCommitArgs {
-    pub(crate) const OFF: Self = Self {
-        group_commit: Some(false),
-    };
-
     /// The user's choice; `None` if the option wasn't given.
     pub(crate) fn given(self) -> Option<bool> {
         self.group_commit
     }
 
     /// Whether producers commit together.
-    pub fn is_on(&self) -> bool {
+    pub(crate) fn is_on(&self) -> bool {
         self.group_commit == Some(true)
     }
 
@@ -253,7 +245,7 @@ impl GroupCommitArgs {
 
 /// Which tables are written to.
 #[derive(Clone, Copy, Debug, Args)]
-pub struct WriteArgs {
+pub(crate) struct WriteArgs {
     /// Also write to a table that s3mq didn't create, or create one in a place that holds other
     /// files. `producer` and `preload` also need it for a queue that isn't one of test messages
     #[arg(long)]
@@ -261,15 +253,15 @@ pub struct WriteArgs {
 }
 
 /// How long a data file is kept by default after it was removed from the table.
-pub const DELETED_FILE_RETENTION: Seconds = Seconds::whole(86_400);
+pub(crate) const DELETED_FILE_RETENTION: Seconds = Seconds::whole(86_400);
 
 /// Parses how long messages are kept in the table.
-pub fn parse_retention(text: &str) -> Result<Seconds, String> {
+pub(crate) fn parse_retention(text: &str) -> Result<Seconds, String> {
     parse_at_least(RetentionOptions::MIN_RETENTION, text)
 }
 
 /// Parses how long a data file is kept after it was removed from the table.
-pub fn parse_deleted_file_retention(text: &str) -> Result<Seconds, String> {
+pub(crate) fn parse_deleted_file_retention(text: &str) -> Result<Seconds, String> {
     parse_at_least(RetentionOptions::MIN_DELETED_FILE_RETENTION, text)
 }
 
@@ -296,7 +288,7 @@ pub(crate) fn defaults<Group: Args>() -> Group {
 }
 
 /// The name of a value on the command line.
-pub fn value_name(value: &impl ValueEnum) -> String {
+pub(crate) fn value_name(value: &impl ValueEnum) -> String {
     value
         .to_possible_value()
         .map(|value| value.get_name().to_owned())

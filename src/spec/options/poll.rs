@@ -7,14 +7,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{CommitInterval, FlagConflict};
-use crate::model::client::Client;
-use crate::model::units::parse_ms;
-use s3mq_queue::Poll;
+use crate::base::units::parse_ms;
+use s3mq_queue::command::Poll;
 
 /// When a consumer asks for the next version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum PollPolicy {
+pub(crate) enum PollPolicy {
     /// Learns when commits come and polls when one is due
     Adaptive,
     /// Polls every --poll-interval-ms
@@ -56,28 +55,18 @@ impl PollPolicy {
 }
 
 /// How a consumer polls.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct PollArgs {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct PollArgs {
     /// How consumers find new versions
     #[arg(long, value_enum, default_value = "auto")]
     pub poll: PollPolicy,
 
     /// Polling interval of --poll fixed [default: a tenth of --commit-interval, at least 1]
     #[arg(long, value_name = "MS", value_parser = parse_ms)]
-    #[serde(skip)]
     pub poll_interval_ms: Option<u64>,
 }
 
 impl PollArgs {
-    /// Replaces `auto` by the only policy of a client that has neither notifications nor aimed
-    /// polls.
-    pub(crate) fn for_client(mut self, client: Client) -> Self {
-        if self.poll == PollPolicy::Auto && client == Client::Deltalake {
-            self.poll = PollPolicy::Fixed;
-        }
-        self
-    }
-
     /// Whether consumers use the store's notifications, if it has any.
     pub(crate) fn uses_notifications(&self) -> bool {
         self.poll == PollPolicy::Auto
@@ -91,11 +80,10 @@ impl PollArgs {
         }
     }
 
-    /// How to poll a table whose producers have this commit interval.
-    pub(crate) fn resolve(&self, commit_interval: CommitInterval) -> Result<Poll, FlagConflict> {
+    pub(crate) fn check(&self) -> Result<(), FlagConflict> {
         if self.poll_interval_ms.is_some() && self.poll != PollPolicy::Fixed {
             return Err(FlagConflict::PollIntervalWithoutFixed);
         }
-        Ok(self.poll.polling(commit_interval, self.poll_interval_ms))
+        Ok(())
     }
 }

@@ -1,19 +1,16 @@
-//! The flags for a run's processes, its workload, the upkeep of its tables and its timeline. These
-//! groups were released, so they can't gain a field.
+//! The flags for a run's processes, its workload, the upkeep of its tables and its timeline.
 
 use clap::Args;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-use super::parse_retention;
-use crate::model::units::{Seconds, count};
-use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy};
-use s3mq_queue::OptionalColumn;
-use s3mq_queue::command::ProducerSettings;
+use super::{MessageArgs, parse_retention};
+use crate::base::exit::Failure;
+use crate::base::units::{Seconds, count};
+use crate::spec::Workload;
+use crate::spec::workload::{Arrival, KeyDistribution, PartitionBy};
 
 /// How many producers, consumers and tables each rate has.
-#[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct ProcessArgs {
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct ProcessArgs {
     /// Producer processes in total, divided evenly among the tables. They share the rate
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
     pub producers: u16,
@@ -29,16 +26,9 @@ pub struct ProcessArgs {
     pub tables: u16,
 }
 
-impl ProcessArgs {
-    /// The number of the table that producer or consumer `number` uses. Both numbers count from 1.
-    pub fn table_of(&self, number: u16) -> u16 {
-        (number - 1) % self.tables + 1
-    }
-}
-
 /// The schedule of what is sent at a rate.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct ArrivalArgs {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ArrivalArgs {
     /// How messages are spread over time
     #[arg(long, value_enum, default_value = "uniform")]
     pub arrival: Arrival,
@@ -50,67 +40,64 @@ pub struct ArrivalArgs {
 }
 
 /// The keys of messages.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct KeyArgs {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct KeyArgs {
     /// Give each message one of this many keys, drawn with --seed. A key is a number from 1 to
     /// COUNT, stored as text in the column `key`. A table has that column if it was created with
     /// keys
     #[arg(long, value_name = "COUNT", value_parser = count::<u32>(1..))]
     pub keys: Option<u32>,
 
+    /// Take each message's key from this field of the JSON records in --payload-file
+    #[arg(
+        long,
+        value_name = "FIELD",
+        requires = "payload_file",
+        conflicts_with_all = ["keys", "key_distribution"]
+    )]
+    pub key: Option<String>,
+
     /// Distribution of the --keys
     #[arg(long, value_enum, default_value = "uniform", requires = "keys")]
     pub key_distribution: KeyDistribution,
 
     /// How the messages are divided among the producers
-    #[arg(
-        long,
-        value_enum,
-        default_value = "round-robin",
-        requires_if("key", "keys")
-    )]
+    #[arg(long, value_enum, default_value = "round-robin")]
     pub partition_by: PartitionBy,
 }
 
 impl KeyArgs {
-    /// The number of different keys; `None` if messages have no key.
-    pub(crate) fn count(&self) -> Option<u32> {
-        self.keys
+    /// The workload of one producer with these keys.
+    pub(crate) fn workload(&self, arrival: &ArrivalArgs, message: &MessageArgs) -> Workload {
+        Workload {
+            arrival: arrival.arrival,
+            seed: arrival.seed,
+            key_count: self.keys,
+            key_field: self.key.clone(),
+            key_distribution: self.key_distribution,
+            partition_by: self.partition_by,
+            message: message.clone(),
+            ..Workload::default()
+        }
     }
 
-    /// Creates the generator of message keys from `seed`; `None` if messages have no key.
-    pub fn keys(&self, seed: u64) -> Option<Keys> {
-        self.keys
-            .map(|count| Keys::new(count, self.key_distribution, seed))
+    /// Refuses to divide messages by keys that they don't have.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        if self.partition_by == PartitionBy::Key && self.keys.is_none() && self.key.is_none() {
+            return Err(Failure::usage(
+                "--partition-by key needs keys; give --keys, or --key with a --payload-file",
+            ));
+        }
+        Ok(())
     }
-
-    /// The column that a table needs for the keys.
-    pub fn column(&self) -> Option<OptionalColumn> {
-        self.keys.map(|_| OptionalColumn::Key)
-    }
-}
-
-/// Checkpoints of the table.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct CheckpointArgs {
-    /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
-    /// more. 0 disables checkpoints. They are written in the background
-    #[arg(
-        long,
-        value_name = "VERSIONS",
-        default_value_t = ProducerSettings::default().checkpoint_interval,
-        value_parser = count::<u64>(0..)
-    )]
-    pub checkpoint_interval: u64,
 }
 
 /// Retention beside a producer.
-#[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct RetentionArgs {
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct RetentionArgs {
     /// Expire messages that are older than this, at least 10s. One producer of each table runs
     /// `s3mq maintain` ten times within this time, but at most every 5 s and at least once an hour
     #[arg(long, value_name = "SECONDS", value_parser = parse_retention)]
-    #[serde(rename = "retention_seconds")]
     pub retention: Option<Seconds>,
 }
 
@@ -125,8 +112,8 @@ fn parse_interval(text: &str) -> Result<Seconds, String> {
 }
 
 /// How finely the timeline is cut.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct TimelineArgs {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct TimelineArgs {
     /// Length of the intervals in which figures over time are reported, at least 10ms
     #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = parse_interval)]
     pub interval_seconds: Seconds,

@@ -5,16 +5,15 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, Id};
+use clap::{Arg, ArgAction, Args};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::FlagConflict;
-use crate::model::cost::Load;
-use crate::model::units::{
+use crate::base::units::{
     Seconds, count, parse_bytes, parse_ms, parse_number, parse_seconds_or_none,
 };
-use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
+use s3mq_queue::command::SubscriptionOptions;
 use s3mq_queue::{SubscriptionName, SubscriptionType};
 
 /// The timing that a consumer group has on Kafka by default: `session.timeout.ms` and
@@ -23,26 +22,20 @@ pub(crate) const KAFKA_LEASE: Duration = Duration::from_secs(45);
 pub(crate) const KAFKA_ACK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The options of a subscription.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct SubscriptionArgs {
-    /// The names of the subscriptions after the first. All subscriptions have the same options.
-    #[serde(default, skip_serializing_if = "MoreNames::is_empty")]
-    more_names: MoreNames,
-
+#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct SubscriptionArgs {
     /// Consume this subscription, which is created if there is none. Its messages are measured,
     /// acknowledged and discarded: no other consumer of it gets them (`s3mq receive` prints them)
     /// [default: none; a consumer gets all messages and saves nothing]
-    #[serde(rename = "name")]
-    pub subscription: Option<SubscriptionName>,
+    #[arg(id = NAMES, long, value_name = "NAME", action = ArgAction::Set)]
+    #[serde(
+        flatten,
+        serialize_with = "write_names",
+        deserialize_with = "read_names"
+    )]
+    #[schemars(with = "StoredNames")]
+    names: Vec<SubscriptionName>,
 
-    #[serde(flatten)]
-    delivery: DeliveryArgs,
-}
-
-/// How the messages of a subscription are delivered and acknowledged.
-#[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[group(skip)]
-struct DeliveryArgs {
     /// How the subscription's messages are divided among its consumers
     #[arg(
         long,
@@ -71,7 +64,7 @@ struct DeliveryArgs {
         default_value = "0",
         requires = "subscription"
     )]
-    #[serde(deserialize_with = "crate::model::text::deserialize")]
+    #[serde(deserialize_with = "crate::base::text::deserialize")]
     #[schemars(with = "String")]
     work_time_us: WorkTime,
 
@@ -84,7 +77,7 @@ struct DeliveryArgs {
     #[arg(
         long,
         value_name = "BYTES",
-        default_value_t = SubscriptionSettings::default().max_read_bytes as u64,
+        default_value_t = SubscriptionOptions::default().max_read_bytes as u64,
         value_parser = parse_bytes,
         requires = "subscription"
     )]
@@ -136,7 +129,7 @@ struct DeliveryArgs {
     #[arg(
         long,
         value_name = "COUNT",
-        default_value_t = SubscriptionSettings::default().max_ack_holes as u32,
+        default_value_t = SubscriptionOptions::default().max_ack_holes as u32,
         value_parser = count::<u32>(0..),
         requires = "subscription"
     )]
@@ -152,74 +145,37 @@ struct DeliveryArgs {
     lease_seconds: Seconds,
 }
 
-/// The values of `--subscription` after the first. The released field has room for one.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(transparent)]
-struct MoreNames(Vec<SubscriptionName>);
+/// The names of the subscriptions, as results store them.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct StoredNames {
+    /// The names of the subscriptions after the first. All subscriptions have the same options.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    more_names: Vec<SubscriptionName>,
+    /// The name of the first subscription.
+    name: Option<SubscriptionName>,
+}
 
-impl MoreNames {
-    fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
+fn write_names<S: Serializer>(
+    names: &[SubscriptionName],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let mut names = names.iter().cloned();
+    let stored = StoredNames {
+        name: names.next(),
+        more_names: names.collect(),
+    };
+    stored.serialize(serializer)
+}
+
+fn read_names<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<SubscriptionName>, D::Error> {
+    let stored = StoredNames::deserialize(deserializer)?;
+    Ok(stored.name.into_iter().chain(stored.more_names).collect())
 }
 
 /// clap's id of `--subscription`.
 const NAMES: &str = "subscription";
-
-/// clap's id of the group of all these options.
-const GROUP: &str = "SubscriptionArgs";
-
-// clap can't derive this, because the values of `--subscription` fill two fields.
-impl Args for SubscriptionArgs {
-    fn group_id() -> Option<Id> {
-        Some(Id::from(GROUP))
-    }
-
-    fn augment_args(command: Command) -> Command {
-        DeliveryArgs::augment_args(with_name_option(command))
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        DeliveryArgs::augment_args_for_update(with_name_option(command))
-    }
-}
-
-impl FromArgMatches for SubscriptionArgs {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let mut names = matches.get_many(NAMES).into_iter().flatten().cloned();
-        let first_name = names.next();
-        Ok(Self {
-            subscription: first_name,
-            more_names: MoreNames(names.collect()),
-            delivery: DeliveryArgs::from_arg_matches(matches)?,
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        if let Some(mut names) = matches.get_many(NAMES) {
-            self.subscription = names.next().cloned();
-            self.more_names = MoreNames(names.cloned().collect());
-        }
-        self.delivery.update_from_arg_matches(matches)
-    }
-}
-
-/// Adds `--subscription`, and the group of all these options.
-fn with_name_option(command: Command) -> Command {
-    let help = "Consume this subscription, which is created if there is none. Its messages are \
-                measured, acknowledged and discarded: no other consumer of it gets them \
-                (`s3mq receive` prints them) [default: none; a consumer gets all messages and \
-                saves nothing]";
-    let option = Arg::new(NAMES)
-        .long("subscription")
-        .value_name("NAME")
-        .value_parser(clap::value_parser!(SubscriptionName))
-        .action(ArgAction::Set)
-        .help(help);
-    command
-        .group(ArgGroup::new(GROUP).multiple(true))
-        .arg(option)
-}
 
 /// Lets `--subscription` be repeated. A single consumer reads only one subscription, but a bench
 /// can have any number of them.
@@ -252,7 +208,7 @@ fn parse_share(text: &str) -> Result<f64, String> {
 pub(crate) struct Subscribed {
     pub name: SubscriptionName,
     /// How the subscription is consumed.
-    pub options: SubscriptionSettings,
+    pub options: SubscriptionOptions,
     /// How many handlers there are.
     pub receivers: usize,
     /// The capacity of each handler's queue, in messages.
@@ -264,68 +220,58 @@ pub(crate) struct Subscribed {
 }
 
 impl SubscriptionArgs {
-    /// The settings for a consumer of the subscription; `None` without a subscription.
-    pub(crate) fn settings(&self, consumer: ConsumerSettings) -> Option<Subscribed> {
-        let ack_timeout = if self.delivery.ack_timeout_seconds > 0.0 {
-            Some(Duration::from_secs_f64(self.delivery.ack_timeout_seconds))
+    /// The settings for a consumer of each subscription.
+    pub(crate) fn each(&self) -> Vec<Subscribed> {
+        let ack_timeout = if self.ack_timeout_seconds > 0.0 {
+            Some(Duration::from_secs_f64(self.ack_timeout_seconds))
         } else {
             None
         };
-        let options = SubscriptionSettings {
-            subscription_type: self.delivery.subscription_type,
-            consumer,
-            lease: self.delivery.lease_seconds.as_duration(),
-            ack_interval: Duration::from_millis(self.delivery.ack_interval_ms),
-            nack_delay: Duration::from_millis(self.delivery.nack_delay_ms),
+        let options = SubscriptionOptions {
+            subscription_type: self.subscription_type,
+            lease: self.lease_seconds.as_duration(),
+            ack_interval: Duration::from_millis(self.ack_interval_ms),
+            nack_delay: Duration::from_millis(self.nack_delay_ms),
             ack_timeout,
-            max_redeliveries: self.delivery.max_redeliveries,
-            max_ack_holes: self.delivery.max_ack_holes as usize,
-            max_entries: self.delivery.max_entries as usize,
-            max_read_bytes: self.delivery.max_read_bytes as usize,
-            ..SubscriptionSettings::default()
+            max_redeliveries: self.max_redeliveries,
+            max_ack_holes: self.max_ack_holes as usize,
+            max_entries: self.max_entries as usize,
+            max_read_bytes: self.max_read_bytes as usize,
+            ..SubscriptionOptions::default()
         };
-        Some(Subscribed {
-            name: self.subscription.clone()?,
-            options,
-            receivers: usize::from(self.delivery.receivers),
-            receiver_queue_size: self.delivery.receiver_queue_size as usize,
-            work_time: self.delivery.work_time_us,
-            nack_rate: self.delivery.nack_rate,
-        })
+        let subscribed = |name: &SubscriptionName| Subscribed {
+            name: name.clone(),
+            options: options.clone(),
+            receivers: usize::from(self.receivers),
+            receiver_queue_size: self.receiver_queue_size as usize,
+            work_time: self.work_time_us,
+            nack_rate: self.nack_rate,
+        };
+        self.names.iter().map(subscribed).collect()
     }
 
     /// The names of all subscriptions.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &SubscriptionName> {
-        self.subscription
-            .iter()
-            .flat_map(|first| std::iter::once(first).chain(&self.more_names.0))
+    pub(crate) fn names(&self) -> &[SubscriptionName] {
+        &self.names
     }
 
-    /// Returns a copy of these options for each subscription, with only that subscription's name.
-    pub(crate) fn each(&self) -> impl Iterator<Item = Self> {
-        self.names().map(|name| Self {
-            subscription: Some(name.clone()),
-            more_names: MoreNames::default(),
-            ..*self
-        })
+    /// These options; `None` if they name no subscription.
+    pub(crate) fn if_named(&self) -> Option<Self> {
+        (!self.names.is_empty()).then(|| self.clone())
     }
 
     /// Whether one consumer gets all messages while the others wait.
     pub(crate) fn has_standbys(&self) -> bool {
-        self.delivery.subscription_type == SubscriptionType::Failover
+        self.subscription_type == SubscriptionType::Failover
     }
 
-    /// The options for Kafka: each subscription becomes a consumer group, whose members share the
-    /// messages.
-    pub(crate) fn as_group(&self) -> Self {
-        Self {
-            subscription: self.subscription.clone(),
-            more_names: self.more_names.clone(),
-            delivery: DeliveryArgs {
-                subscription_type: SubscriptionType::Shared,
-                ..super::defaults::<Self>().delivery
-            },
-        }
+    /// The options that stand for Kafka's consumer groups, whose members share the messages.
+    pub(crate) fn of_groups(names: &[SubscriptionName]) -> Option<Self> {
+        (!names.is_empty()).then(|| Self {
+            names: names.to_vec(),
+            subscription_type: SubscriptionType::Shared,
+            ..super::defaults()
+        })
     }
 
     /// Checks that the names differ, and that the type allows this number of receivers and
@@ -333,12 +279,12 @@ impl SubscriptionArgs {
     pub(crate) fn check(&self, consumers: u16) -> Result<(), FlagConflict> {
         self.check_names_differ()?;
 
-        let subscription_type = self.delivery.subscription_type;
-        if self.subscription.is_none() || subscription_type.has_members() {
+        let subscription_type = self.subscription_type;
+        if self.names.is_empty() || subscription_type.has_members() {
             return Ok(());
         }
-        if self.delivery.receivers > 1 {
-            return Err(self.too_many_handlers("--receivers", self.delivery.receivers));
+        if self.receivers > 1 {
+            return Err(self.too_many_handlers("--receivers", self.receivers));
         }
         if subscription_type == SubscriptionType::Exclusive && consumers > 1 {
             return Err(self.too_many_handlers("--consumers", consumers));
@@ -362,50 +308,14 @@ impl SubscriptionArgs {
         FlagConflict::TooManyHandlers {
             flag,
             count,
-            subscription_type: self.delivery.subscription_type,
-        }
-    }
-
-    /// The PUTs, GETs and LISTs per second that are needed to maintain the state of one
-    /// subscription, if it has `consumers` consumers on a table.
-    pub(crate) fn requests_per_second(&self, consumers: u16) -> Load {
-        let Some(subscribed) = self.settings(ConsumerSettings::default()) else {
-            return Load::default();
-        };
-        let [puts, gets, lists] = subscribed.options.requests_a_second(consumers);
-        Load {
-            puts,
-            gets,
-            lists,
-            ..Load::default()
-        }
-    }
-
-    /// Whether there may be dead letters.
-    pub(crate) fn has_dead_letters(&self) -> bool {
-        self.subscription.is_some() && self.delivery.max_redeliveries.is_some()
-    }
-
-    /// Deserializes the options of a result, in which null stands for the defaults.
-    pub(crate) fn deserialized<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Self, D::Error> {
-        Ok(Option::deserialize(deserializer)?.unwrap_or_else(super::defaults))
-    }
-
-    /// Serializes the options for a result, as null if there is no subscription.
-    pub(crate) fn serialized<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.subscription.is_some() {
-            serializer.serialize_some(self)
-        } else {
-            serializer.serialize_none()
+            subscription_type: self.subscription_type,
         }
     }
 }
 
 /// How long a handler works on a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct WorkTime {
+pub(crate) struct WorkTime {
     /// The mean, in microseconds.
     pub mean_us: f64,
     /// Whether the time is distributed exponentially instead of constant.

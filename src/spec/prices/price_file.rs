@@ -5,8 +5,8 @@ use serde::de::IntoDeserializer;
 use toml::de::{DeTable, DeValue};
 
 use super::kafka_prices::{KafkaPrices, KafkaRules};
-use super::prices::{EXPRESS, PriceError, Prices, STANDARD, check_amount};
-use crate::model::store::StoreKind;
+use super::store_prices::{EXPRESS, PriceError, Prices, STANDARD, check_amount};
+use crate::spec::store::StoreKind;
 
 /// AWS's price for a million KMS calls in `PRICED_REGION`, in US dollars.
 const KMS_PER_MILLION: f64 = 3.0;

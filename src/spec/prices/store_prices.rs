@@ -3,9 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::load::Load;
-use crate::model::events::Requests;
-use crate::model::store::StoreKind;
+use crate::spec::store::StoreKind;
 
 /// The gigabyte that AWS bills, in bytes.
 pub(crate) const GIGABYTE: f64 = (1u64 << 30) as f64;
@@ -37,12 +35,15 @@ pub struct Prices {
     /// The price of an hour of all machines of the store together, regardless of the load.
     #[serde(default)]
     pub machines_hour: f64,
+    /// Whether these prices come from `--prices own-machines`.
+    #[serde(skip)]
+    pub are_own_machines: bool,
 }
 
 /// The prefix of a `--prices` value for a self-hosted store, as in `own-machines=4x0.35`.
 const OWN_MACHINES: &str = "own-machines";
 /// The date of such prices. In a stored result, only this date tells them from a price file.
-const OWN_MACHINES_AS_OF: &str = "today, as given";
+pub(crate) const OWN_MACHINES_AS_OF: &str = "today, as given";
 
 /// The AWS region for which the built-in prices were looked up.
 pub(crate) const PRICED_REGION: &str = "us-east-1";
@@ -106,11 +107,6 @@ impl Prices {
         BuiltIn::named(name).map(|table| table.store)
     }
 
-    /// Whether these prices come from `--prices own-machines`.
-    pub(crate) fn are_own_machines(&self) -> bool {
-        self.as_of == OWN_MACHINES_AS_OF
-    }
-
     /// Parses `=4x0.35`: four machines at $0.35 an hour each.
     fn parse_own_machines(text: &str) -> Option<Self> {
         let (count, usd_per_hour) = text.strip_prefix('=')?.split_once('x')?;
@@ -130,6 +126,7 @@ impl Prices {
             upload_gb: 0.0,
             retrieval_gb: 0.0,
             machines_hour: f64::from(count) * usd_per_hour,
+            are_own_machines: true,
         })
     }
 
@@ -155,18 +152,6 @@ impl Prices {
         check_amount("upload_gb", self.upload_gb)?;
         check_amount("retrieval_gb", self.retrieval_gb)?;
         check_amount("machines_hour", self.machines_hour)
-    }
-
-    /// The cost of `requests`, in dollars. DELETEs and failed attempts are free.
-    pub fn of(&self, requests: &Requests) -> f64 {
-        self.usd_per_second(Load::per_second(requests, 1.0))
-    }
-
-    pub(crate) fn usd_per_second(&self, load: Load) -> f64 {
-        let puts_and_lists = (load.puts + load.lists) * self.put_list_per_million;
-        let gets = load.gets * self.get_per_million;
-        let transfer = load.bytes_sent * self.upload_gb + load.bytes_received * self.retrieval_gb;
-        (puts_and_lists + gets) / 1e6 + transfer / GIGABYTE
     }
 }
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::poisson::Poisson;
 use super::share::Share;
 use super::spread::Spread;
-use crate::measure::Pacing;
-use crate::model::units::Rate;
+use crate::base::measure::Pacing;
+use crate::base::units::Rate;
 
 /// How the messages of a schedule are spread over time.
 #[derive(
@@ -81,8 +81,8 @@ impl Arrivals {
             messages,
             length_us: rate.due_us(messages),
             arrival,
-            share,
             step: share.candidate_step(),
+            share,
             taken: 0,
             next: Due {
                 number: first,
@@ -161,6 +161,24 @@ impl Arrivals {
         None
     }
 
+    /// About how many of this producer's messages are due by `elapsed_us`, and not taken yet. The
+    /// count follows from the rate, because going through them could take as long as sending them.
+    pub(crate) fn overdue_at(&self, elapsed_us: i64) -> u64 {
+        if self.is_over() || self.next.us > elapsed_us {
+            return 0;
+        }
+        let rate = self.rate.per_second();
+        let next = self.next.number as f64;
+        let late_seconds = (elapsed_us - self.next.us) as f64 / 1e6;
+        let due = match self.arrival {
+            Arrival::Burst => ((next / rate).floor() + late_seconds.floor() + 1.0) * rate - next,
+            Arrival::Uniform | Arrival::Poisson => (late_seconds * rate).floor() + 1.0,
+        };
+        let left = (self.messages - self.next.number) as f64;
+        let own_share = (self.taken + 1) as f64 / (next + self.step as f64);
+        (due.min(left) * own_share).round() as u64
+    }
+
     /// When message `number` is due. The numbers must ascend from call to call.
     fn due_us(&mut self, number: u64) -> i64 {
         let us = match self.arrival {
@@ -179,7 +197,7 @@ impl Arrivals {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::keys::{KeyDistribution, Keys};
+    use super::super::keys::{KeyDistribution, Keys, MessageKeys};
     use super::*;
     use proptest::prelude::*;
 
@@ -268,8 +286,8 @@ mod tests {
 
             for number in 1..=producers {
                 let share: Share = format!("{number}/{producers}").parse().unwrap();
-                let share = keys.map_or(share, |keys| share.by_key(keys));
-                let mut arrivals = Arrivals::new(rate.parse().unwrap(), messages, arrival, seed, share);
+                let share = keys.map_or(share.clone(), |keys| share.by_key(MessageKeys::Drawn(keys)));
+                let mut arrivals = Arrivals::new(rate.parse().unwrap(), messages, arrival, seed, share.clone());
                 let own: Vec<_> = std::iter::from_fn(|| arrivals.take_due(i64::MAX)).collect();
 
                 prop_assert!(own.is_sorted_by_key(|due| (due.us, due.number)));

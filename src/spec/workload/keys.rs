@@ -1,21 +1,24 @@
 //! The keys of messages.
 //!
-//! The key of a message is a function of the seed and of the message's number in the schedule.
-//! Every producer can therefore compute the key of any message, without drawing those of the
-//! messages before it.
+//! A key is drawn with a seed, or taken from a record of the payload file. Either way, it follows
+//! from the message's number in the schedule. Every producer can therefore find the key of any
+//! message, without drawing those of the messages before it.
+
+use std::sync::Arc;
 
 use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use s3mq_queue::Batch;
+use super::record_keys::{KeyStats, RecordKeys};
+use s3mq_queue::command::Batch;
 
 /// How often each key is drawn.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum KeyDistribution {
+pub(crate) enum KeyDistribution {
     /// All keys are equally frequent
     #[default]
     Uniform,
@@ -28,7 +31,7 @@ pub enum KeyDistribution {
     Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum PartitionBy {
+pub(crate) enum PartitionBy {
     /// The producers take turns, one message each
     #[default]
     #[value(alias = "round_robin")]
@@ -37,9 +40,9 @@ pub enum PartitionBy {
     Key,
 }
 
-/// The keys of a schedule's messages: numbers from 1 to `count`.
+/// Drawn keys, which are numbers from 1 to `count`.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Keys {
+pub(crate) struct Keys {
     count: u32,
     distribution: KeyDistribution,
     seed: u64,
@@ -49,7 +52,7 @@ pub struct Keys {
 impl Keys {
     /// Creates a generator of `count` distinct keys; `count` must be at least 1. The same seed
     /// always gives the same sequence of keys.
-    pub fn new(count: u32, distribution: KeyDistribution, seed: u64) -> Self {
+    pub(crate) fn new(count: u32, distribution: KeyDistribution, seed: u64) -> Self {
         // Without mixing, seeds that differ by a multiple of `GOLDEN_GAMMA` would give the same
         // keys, shifted by some messages.
         Self {
@@ -98,11 +101,85 @@ impl Keys {
         counts.iter().map(|count| count / samples as f64).collect()
     }
 
+    pub(crate) fn count(&self) -> u32 {
+        self.count
+    }
+}
+
+/// The key of each message of a schedule.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum MessageKeys {
+    Drawn(Keys),
+    OfRecords(Arc<RecordKeys>),
+}
+
+impl MessageKeys {
+    /// The key of the schedule's message `number`, which counts from 0.
+    pub(crate) fn text_at(&self, number: u64) -> String {
+        match self {
+            Self::Drawn(keys) => keys.key_at(number).to_string(),
+            Self::OfRecords(keys) => keys.key_at(number).to_owned(),
+        }
+    }
+
+    /// The key for the column that a bench adds to rows; `None` if the rows have their own keys.
+    pub(crate) fn drawn_at(&self, number: u64) -> Option<u32> {
+        match self {
+            Self::Drawn(keys) => Some(keys.key_at(number)),
+            Self::OfRecords(_) => None,
+        }
+    }
+
+    /// The index of the producer that sends this message if the messages are divided by key.
+    #[inline]
+    pub(crate) fn producer_at(&self, number: u64, producers: u64) -> u64 {
+        let key = match self {
+            Self::Drawn(keys) => keys.key_at(number),
+            Self::OfRecords(keys) => keys.hash_at(number),
+        };
+        producer_of(key, producers)
+    }
+
     /// Sets the key of the last message in `batch`, as text. This function isn't inlined, because
     /// inlining would slow down messages without keys.
     #[inline(never)]
     pub(crate) fn push(&self, number: u64, batch: &mut Batch) {
-        batch.push_key(self.key_at(number));
+        match self {
+            Self::Drawn(keys) => batch.push_key(keys.key_at(number)),
+            Self::OfRecords(keys) => batch.push_key(keys.key_at(number)),
+        }
+    }
+}
+
+/// What a cost needs to know about the keys. A report has this even without the payload file.
+#[derive(Clone, Debug)]
+pub(crate) enum KeyProfile {
+    Drawn(Keys),
+    OfRecords(KeyStats),
+}
+
+impl KeyProfile {
+    /// The number of different keys.
+    pub(crate) fn count(&self) -> u32 {
+        match self {
+            Self::Drawn(keys) => keys.count(),
+            Self::OfRecords(stats) => stats.count,
+        }
+    }
+
+    pub(crate) fn mean_bytes(&self) -> f64 {
+        match self {
+            Self::Drawn(keys) => keys.mean_bytes(),
+            Self::OfRecords(stats) => stats.mean_bytes,
+        }
+    }
+
+    /// The fraction of all messages that each producer sends if they are divided by key.
+    pub(crate) fn shares_of(&self, producers: u16) -> Vec<f64> {
+        match self {
+            Self::Drawn(keys) => keys.shares_of(producers),
+            Self::OfRecords(stats) => stats.shares_of(producers),
+        }
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod compression;
 mod keys;
 mod payload;
 mod poisson;
+mod record_keys;
 mod records;
 mod rows;
 mod sampling;
@@ -12,14 +13,16 @@ mod share;
 mod spread;
 mod stamp;
 
-use super::units::{Rate, Seconds};
+use crate::base::units::{Rate, Seconds};
 
 pub use arrivals::Arrival;
 pub(crate) use arrivals::Arrivals;
-pub use keys::{KeyDistribution, Keys, PartitionBy};
+pub(crate) use keys::{KeyDistribution, KeyProfile, Keys, MessageKeys, PartitionBy};
 pub(crate) use payload::MAX_COMPRESSION_RATIO;
-pub use payload::{Padding, Payload, STAMP_BYTES};
-pub use records::{PayloadFormat, Records};
+pub use payload::Payload;
+pub(crate) use payload::{Padding, STAMP_BYTES};
+pub(crate) use record_keys::KeyStats;
+pub(crate) use records::{PayloadFormat, Records};
 pub(crate) use rows::{KeyColumn, RowTable, RowsInfo};
 pub(crate) use sampling::{Sampling, records_per_producer};
 pub use share::Share;
@@ -28,10 +31,10 @@ pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
 
 /// The default maximum size of a batch, in bytes of messages. Only a batch of a single message may
 /// be larger.
-pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;
+pub const MAX_BATCH_BYTES: usize = s3mq_queue::command::Cadence::MAX_BATCH_BYTES;
 
 /// The largest number of messages in a batch.
-pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::Cadence::MAX_BATCH_MESSAGES;
+pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::command::Cadence::MAX_BATCH_MESSAGES;
 
 /// The approximate overhead of a data file, in bytes. Messages that are rows use
 /// `RowsInfo::footer_bytes` instead.
@@ -43,7 +46,7 @@ pub(crate) fn footer_bytes(rows: Option<&RowsInfo>) -> u64 {
 }
 
 /// How many messages are sent, and when.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Schedule {
     /// Sends each message at its due time. The producers divide the messages among themselves.
     Paced {
@@ -81,11 +84,11 @@ impl Schedule {
 
     /// The number of messages that this producer sends; `None` if it isn't known in advance.
     pub fn messages(&self) -> Option<u64> {
-        match *self {
+        match self {
             Self::Paced {
                 messages, share, ..
-            } => share.messages_of(messages),
-            Self::Flood { messages } => Some(messages),
+            } => share.messages_of(*messages),
+            Self::Flood { messages } => Some(*messages),
             Self::FloodFor(_) => None,
         }
     }

@@ -3,7 +3,7 @@
 
 use clap::ValueEnum;
 use rand::rngs::SmallRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{RngCore, SeedableRng};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,24 +14,26 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum Padding {
     /// The alphabet over and over
-    #[default]
     Text,
-    /// Random letters and digits
+    /// Random bytes other than line breaks, which don't compress
+    #[default]
     Random,
 }
 
 /// The length of the timestamp at the start of each message, in bytes.
-pub const STAMP_BYTES: usize = 17;
+pub(crate) const STAMP_BYTES: usize = 17;
 
 /// Writes messages into a buffer, without allocating memory for each.
 #[derive(Debug)]
 pub struct Payload {
     /// Bytes after the stamp, including the space.
     padding_bytes: usize,
-    /// The bytes that padding is copied from; random padding starts at a random position.
+    /// The bytes that padding is copied from.
     pool: Vec<u8>,
-    /// Draws the position in `pool`; `None` if padding always starts at its beginning.
+    /// Fills `pool` with random padding; `None` if all messages have the same padding.
     random: Option<SmallRng>,
+    /// Where in `pool` the next message's padding begins.
+    position: usize,
     noise: Option<Noise>,
     /// The Unix time in the first ten digits of `stamp`, in whole seconds.
     second: i64,
@@ -47,8 +49,8 @@ struct Noise {
     random: SmallRng,
 }
 
-/// The size of the pool from which random padding is copied. It exceeds the usual window of
-/// compressors, so that they find few repetitions.
+/// Random padding repeats after this many bytes, because copying is quicker than drawing. That is
+/// far beyond the window of compressors.
 const RANDOM_POOL_BYTES: usize = 8 << 20;
 
 /// The highest compression ratio that the user may request. Compressors don't exceed it unless the
@@ -66,16 +68,16 @@ impl Payload {
     /// a message is just its timestamp.
     pub fn new(size: Option<usize>, padding: Padding, seed: u64) -> Self {
         let padding_bytes = size.unwrap_or(0).saturating_sub(STAMP_BYTES);
-        let mut random = SmallRng::seed_from_u64(seed);
+        let random = SmallRng::seed_from_u64(seed);
         let pool = match padding {
             Padding::Text => (b'a'..=b'z').cycle().take(padding_bytes).collect(),
-            Padding::Random if padding_bytes == 0 => Vec::new(),
-            Padding::Random => random_symbols(&mut random, RANDOM_POOL_BYTES + padding_bytes),
+            Padding::Random => Vec::new(),
         };
         Self {
             padding_bytes,
             pool,
             random: (padding == Padding::Random).then_some(random),
+            position: 0,
             noise: None,
             second: i64::MIN,
             stamp: [b'.'; STAMP_BYTES],
@@ -165,10 +167,16 @@ impl Payload {
     fn write_padding(&mut self, into: &mut Vec<u8>) {
         into.push(b' ');
         let length = self.padding_bytes - 1;
-        let start = match &mut self.random {
-            Some(random) if length > 0 => random.random_range(0..RANDOM_POOL_BYTES),
-            _ => 0,
-        };
+        let start = self.position;
+        if let Some(random) = &mut self.random {
+            let end = start + length;
+            // The pool is filled during its first use, so that the first message isn't late.
+            if self.pool.len() < end {
+                self.pool.resize(end, 0);
+                fill_with_noise(random, &mut self.pool[start..]);
+            }
+            self.position = if end < RANDOM_POOL_BYTES { end } else { 0 };
+        }
         into.extend_from_slice(&self.pool[start..start + length]);
 
         if let Some(noise) = &mut self.noise {
@@ -176,17 +184,6 @@ impl Payload {
             fill_with_noise(&mut noise.random, &mut into[noise_start..]);
         }
     }
-}
-
-/// Draws `count` letters, digits, hyphens and underscores.
-fn random_symbols(random: &mut SmallRng, count: usize) -> Vec<u8> {
-    const SYMBOLS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let mut symbols = vec![0; count];
-    random.fill_bytes(&mut symbols);
-    for byte in &mut symbols {
-        *byte = SYMBOLS[usize::from(*byte & 63)];
-    }
-    symbols
 }
 
 /// Fills `bytes` with random bytes other than line breaks, so that `s3mq receive` still prints each
@@ -222,11 +219,15 @@ fn six_digits(value: u32) -> [u8; 6] {
 mod tests {
     use super::*;
 
+    /// A message as text, without the high bit of each byte.
     fn message(size: Option<usize>, padding: Padding, due_us: i64) -> String {
         let mut payload = Payload::new(size, padding, 1);
         let mut buffer = Vec::new();
         payload.write(due_us, &mut buffer);
-        String::from_utf8(buffer).unwrap()
+        buffer
+            .into_iter()
+            .map(|byte| char::from(byte & 127))
+            .collect()
     }
 
     #[test]
@@ -264,7 +265,8 @@ mod tests {
 
     #[test]
     fn each_codec_shrinks_messages_by_their_compression_ratio() {
-        use s3mq_queue::{Batch, DataCompression, DataFormat};
+        use s3mq_queue::DataCompression;
+        use s3mq_queue::command::{Batch, DataFormat};
 
         for (size, ratio) in [
             (100, 3.0),
@@ -300,6 +302,25 @@ mod tests {
                     (bytes - wanted).abs() < 5.0 + 0.15 * wanted,
                     "{compression:?}: {bytes}, not {wanted}"
                 );
+            }
+        }
+    }
+
+    #[test]
+    fn the_default_padding_does_not_compress() {
+        use super::super::compression::compression_ratio;
+        use s3mq_queue::DataCompression;
+
+        for size in [400, 100_000] {
+            let mut payload = Payload::new(Some(size), Padding::default(), 1);
+            let mut messages = vec![Vec::new(); 3 * RANDOM_POOL_BYTES / 2 / size];
+            for message in &mut messages {
+                payload.write(1_724_403_133_066_217, message);
+                assert!(!message.contains(&b'\n'));
+            }
+            for codec in [DataCompression::Lz4, DataCompression::Zstd] {
+                let ratio = compression_ratio(&messages, codec).unwrap();
+                assert!(ratio < 1.06, "{size} bytes, {codec:?}: {ratio}");
             }
         }
     }

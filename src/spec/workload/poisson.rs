@@ -8,7 +8,7 @@
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use crate::model::units::Rate;
+use crate::base::units::Rate;
 
 #[derive(Debug)]
 pub(super) struct Poisson {

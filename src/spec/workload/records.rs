@@ -2,46 +2,62 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
+use super::record_keys::RecordKeys;
 use super::{RowsInfo, Sampling, footer_bytes};
-pub use crate::input::PayloadFormat;
-use crate::input::{self, Splitter};
-use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
+pub(crate) use crate::base::input::PayloadFormat;
+use crate::base::input::{self, MAX_MESSAGE_BYTES, Splitter};
+use s3mq_queue::command::{Batch, DataFormat};
+use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The size of the chunks in which a file is fed to the record splitter.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The records of a file, one after the other in one buffer.
 #[derive(Debug)]
-pub struct Records {
+pub(crate) struct Records {
     content: Vec<u8>,
     /// The offset of each record, and the end of the last.
     starts: Vec<u32>,
+    /// The keys that `--key` has taken from the records.
+    pub(crate) keys: Option<Arc<RecordKeys>>,
 }
 
 impl Records {
     /// The largest file that is accepted, as each producer holds it in memory.
     pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
 
-    /// Reads a file whose records have at most `max_bytes`.
+    /// Reads a file, and takes the keys from the records' `key_field`.
     ///
     /// # Errors
     /// When the file can't be read, is empty or too large, or has an invalid record.
-    pub fn read(path: &Path, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
+    pub(crate) fn read(
+        path: &Path,
+        format: PayloadFormat,
+        key_field: Option<&str>,
+    ) -> io::Result<Self> {
         let content = input::read(path, format, Self::MAX_FILE_BYTES)?;
-        Self::parse(content, format, max_bytes)
+        Self::parse(content, format, key_field)
     }
 
-    fn parse(mut content: Vec<u8>, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
+    fn parse(
+        mut content: Vec<u8>,
+        format: PayloadFormat,
+        key_field: Option<&str>,
+    ) -> io::Result<Self> {
+        let mut splitter = Splitter::new(format, MAX_MESSAGE_BYTES);
         if format == PayloadFormat::Lines
             && let Some(lines) = input::as_json_lines(&content)?
         {
             content = lines;
+            splitter.count_records_instead_of_lines();
         }
 
-        let mut splitter = Splitter::new(format, max_bytes);
+        let mut keys = RecordKeys::default();
         let mut starts = vec![0];
         let mut end = 0;
+        let mut is_header = format == PayloadFormat::Csv;
         let size = content.len();
         // The last chunk starts at `size`. It is empty, which tells the splitter of the file's end.
         for chunk_start in (0..size).step_by(CHUNK_BYTES).chain([size]) {
@@ -49,6 +65,13 @@ impl Records {
             let chunk = content[chunk_start..chunk_end].to_vec();
             // The records are compacted in place, so that a large file isn't held in memory twice.
             splitter.feed(&chunk, |record| {
+                if is_header {
+                    is_header = false;
+                    return Ok(());
+                }
+                if let Some(field) = key_field {
+                    keys.push(record, field)?;
+                }
                 content[end..][..record.len()].copy_from_slice(record);
                 end += record.len();
                 starts.push(end as u32);
@@ -60,7 +83,11 @@ impl Records {
         if starts.len() == 1 {
             return Err(input::invalid("it is empty"));
         }
-        Ok(Self { content, starts })
+        Ok(Self {
+            content,
+            starts,
+            keys: key_field.map(|_| Arc::new(keys)),
+        })
     }
 
     /// The records of a file that has these `messages`, of which there must be at least one.
@@ -71,7 +98,11 @@ impl Records {
             content.extend_from_slice(message);
             starts.push(content.len() as u32);
         }
-        Self { content, starts }
+        Self {
+            content,
+            starts,
+            keys: None,
+        }
     }
 
     /// Keeps only the first `count` records, and at least one.
@@ -82,7 +113,7 @@ impl Records {
     }
 
     /// The number of records; at least one.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.starts.len() - 1
     }
 
@@ -100,14 +131,14 @@ impl Records {
             max_batches: 31,
         };
         let mean_bytes = |compression| {
-            let encode = |messages: &[&[u8]]| data_file_bytes(messages, rows, compression);
+            let encode = |numbers: &[u64]| data_file_bytes(self, numbers, rows, compression);
             sampling.mean_batch_bytes(self, encode).ok()
         };
         Some(mean_bytes(DataCompression::Zstd)? / mean_bytes(DataCompression::None)?)
     }
 
     /// The mean size of a record, in bytes.
-    pub fn mean_bytes(&self) -> f64 {
+    pub(crate) fn mean_bytes(&self) -> f64 {
         self.content.len() as f64 / self.count() as f64
     }
 
@@ -122,17 +153,19 @@ impl Records {
     }
 }
 
-/// The size of a data file with these messages, or why they can't be encoded.
+/// The size of a data file with the records of these `numbers`, or why they can't be encoded.
 fn data_file_bytes(
-    messages: &[&[u8]],
+    records: &Records,
+    numbers: &[u64],
     rows: Option<&RowsInfo>,
     compression: DataCompression,
 ) -> Result<u64, String> {
     let mut batch = rows.map_or_else(Batch::default, |rows| rows.table.batch());
-    for (number, message) in (0..).zip(messages) {
+    for (index, &number) in (0..).zip(numbers) {
+        let message = records.message_at(number);
         match rows {
             Some(rows) => batch
-                .try_push(&rows.table.sample(message, number))
+                .try_push(&rows.table.sample(message, index))
                 .map_err(|error| error.to_string())?,
             None => batch.push(message),
         }
@@ -153,7 +186,7 @@ mod tests {
             .map(|number| format!("{number:06}\r\n"))
             .collect();
 
-        let records = Records::parse(lines.into(), PayloadFormat::Lines, 6).unwrap();
+        let records = Records::parse(lines.into(), PayloadFormat::Lines, None).unwrap();
 
         assert_eq!(records.count(), 300_000);
         assert_eq!(records.mean_bytes(), 6.0);
@@ -166,16 +199,54 @@ mod tests {
     }
 
     #[test]
+    fn the_header_of_a_csv_file_is_no_record() {
+        let export = "id,note\r\n1,\"two\nlines\"\r\n2,plain\r\n";
+
+        let records = Records::parse(export.into(), PayloadFormat::Csv, None).unwrap();
+
+        assert_eq!(records.count(), 2);
+        assert_eq!(records.message_at(0), b"1,\"two\nlines\"");
+        assert_eq!(records.message_at(1), b"2,plain");
+    }
+
+    #[test]
+    fn a_key_is_the_text_of_its_field() {
+        let lines = r#"{"k":"a\u00e9"}
+                       {"x":{"k":1},"k":12345678901234567890123}"#;
+
+        let records = Records::parse(lines.into(), PayloadFormat::Lines, Some("k")).unwrap();
+
+        let keys = records.keys.unwrap();
+        let texts = [0, 1, 2].map(|number| keys.key_at(number));
+        assert_eq!(texts, ["aé", "12345678901234567890123", "aé"]);
+    }
+
+    #[test]
+    fn a_record_without_a_key_is_named() {
+        for (file, words) in [
+            ("{\"k\":1}\n\n{\"K\":1}", "line 3 has no field `k`"),
+            ("[\n{\"k\":1},\n{}\n]", "record 2 has no field `k`"),
+            ("{\"k\":null}", "line 1 has neither a string nor a number"),
+            ("k,v", "line 1 is no JSON object"),
+        ] {
+            let error = Records::parse(file.into(), PayloadFormat::Lines, Some("k")).unwrap_err();
+
+            assert!(error.to_string().starts_with(words), "{error}");
+        }
+    }
+
+    #[test]
     fn a_file_without_records_is_refused() {
-        use PayloadFormat::{LengthPrefixed, Lines};
+        use PayloadFormat::{Csv, LengthPrefixed, Lines};
         for (file, format) in [
+            ("id,n\n", Csv),
             ("", Lines),
             ("\r\n\n", Lines),
             ("[]", Lines),
             ("", LengthPrefixed),
         ] {
             assert_eq!(
-                Records::parse(file.into(), format, 5)
+                Records::parse(file.into(), format, None)
                     .unwrap_err()
                     .to_string(),
                 "it is empty"

@@ -7,8 +7,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 
 use super::Records;
+use s3mq_queue::Schema;
+use s3mq_queue::command::{Batch, DataFormat};
 use s3mq_queue::rows::{RowBuilder, RowError, SchemaError, Stats};
-use s3mq_queue::{Batch, DataFormat, Schema};
 
 const DUE_US: &str = "due_us";
 const KEY: &str = "key";
@@ -19,8 +20,8 @@ const MAX_SCHEMA_BYTES: usize = 96 << 10;
 /// A table whose messages are rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RowTable {
-    /// The table's columns in Delta's JSON form: the user's, then `due_us`, and `key` if messages
-    /// have keys.
+    /// The table's columns in Delta's JSON form: the user's, then `due_us`, and `key` if keys
+    /// are drawn.
     #[serde(serialize_with = "to_json", deserialize_with = "from_json")]
     #[schemars(with = "Value")]
     pub(crate) schema: Schema,
@@ -61,10 +62,13 @@ pub(crate) enum RowTableError {
     Encoding(String),
 }
 
-/// Whether a table gets a column for the keys of `--keys`.
+/// Which column has the keys of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KeyColumn {
+pub(crate) enum KeyColumn<'a> {
+    /// A further column, for `--keys`.
     Added,
+    /// One of the user's columns, for `--key`.
+    Given(&'a str),
     Omitted,
 }
 
@@ -80,15 +84,28 @@ impl RowTable {
             return Err(RowTableError::NoFields);
         };
         add_column(fields, DUE_US, "long", "due times")?;
-        let has_keys = key_column == KeyColumn::Added;
-        if has_keys {
-            add_column(fields, KEY, "string", "--keys")?;
-        }
+        let key = match key_column {
+            KeyColumn::Added => {
+                add_column(fields, KEY, "string", "--keys")?;
+                Some(KEY.to_owned())
+            }
+            KeyColumn::Given(name) => {
+                given.check_key(name)?;
+                Some(name.to_owned())
+            }
+            KeyColumn::Omitted => None,
+        };
 
         Ok(Self {
             schema: Schema::from_json(schema.to_string())?,
-            key: has_keys.then(|| KEY.to_owned()),
+            key,
         })
+    }
+
+    /// The column with the keys, if it is one of the user's own.
+    pub(crate) fn given_key(&self) -> Option<&str> {
+        let key = self.key.as_deref()?;
+        self.given_columns().find(|column| *column == key)
     }
 
     /// Checks that the schema is small enough to be passed to a child process.
@@ -169,7 +186,8 @@ impl RowTable {
     pub(super) fn sample(&self, record: &[u8], number: u64) -> Vec<u8> {
         const START_US: i64 = 1_800_000_000_000_000;
         let due_us = START_US + 100 * number as i64;
-        let key = if self.key.is_some() { Some(1) } else { None };
+        let has_added_key = self.key.is_some() && self.given_key().is_none();
+        let key = has_added_key.then_some(1);
         row_json(record, due_us, key)
     }
 }

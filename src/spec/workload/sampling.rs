@@ -34,17 +34,17 @@ pub(crate) struct Sampling {
 
 impl Sampling {
     /// Estimates the mean size of an encoded batch, over a long run. `encode` returns the size of
-    /// the batch with the given messages.
+    /// the batch that has the messages with the given numbers.
     pub(crate) fn mean_batch_bytes<E>(
         self,
         records: &Records,
-        mut encode: impl FnMut(&[&[u8]]) -> Result<u64, E>,
+        mut encode: impl FnMut(&[u64]) -> Result<u64, E>,
     ) -> Result<f64, E> {
         let pass = Pass::new(records, self);
         let mut total_bytes = 0.0;
         for pick in pass.sample() {
-            let messages: Vec<_> = pass.messages(pick.batch).collect();
-            total_bytes += pick.stands_for * encode(&messages)? as f64;
+            let numbers: Vec<_> = pass.numbers(pick.batch).collect();
+            total_bytes += pick.stands_for * encode(&numbers)? as f64;
         }
 
         // The batches of a pass have only about the wanted number of messages.
@@ -105,22 +105,21 @@ impl<'a> Pass<'a> {
         start..end
     }
 
-    /// The messages of a batch. The pass has the first producer's records first. Once those would
-    /// repeat, it goes on with the next producer's.
-    fn messages(&self, batch: u64) -> impl Iterator<Item = &'a [u8]> {
+    /// The numbers of a batch's messages. The pass has the first producer's records first. Once
+    /// those would repeat, it goes on with the next producer's.
+    fn numbers(&self, batch: u64) -> impl Iterator<Item = u64> {
         let count = self.records.count() as u64;
         self.positions(batch).map(move |position| {
             let producer = position % count / self.records_per_producer;
-            let number = position * u64::from(self.sampling.producers) + producer;
-            self.records.message_at(number)
+            position * u64::from(self.sampling.producers) + producer
         })
     }
 
     /// About the size of a batch without compression. It is never 0.
     fn plain_bytes(&self, batch: u64) -> u64 {
         let mut bytes = self.sampling.overhead_bytes;
-        for message in self.messages(batch) {
-            bytes += message.len() as u64 + LENGTH_BYTES;
+        for number in self.numbers(batch) {
+            bytes += self.records.message_at(number).len() as u64 + LENGTH_BYTES;
         }
         bytes
     }
@@ -198,7 +197,9 @@ mod tests {
             max_batches: 1,
         };
 
-        let batch: Vec<_> = Pass::new(&records, sampling).messages(0).collect();
+        let pass = Pass::new(&records, sampling);
+        let numbers = pass.numbers(0);
+        let batch: Vec<_> = numbers.map(|number| records.message_at(number)).collect();
 
         assert_eq!(batch.concat(), [0, 3, 1, 4, 2, 0, 3, 1, 4, 2]);
     }
@@ -225,8 +226,10 @@ mod tests {
                 max_batches: 199,
             };
 
-            let estimate = sampling.mean_batch_bytes(&Records::of(&all), |batch| {
-                let content: u64 = batch.iter().map(|message| encoded_bytes(message)).sum();
+            let records = Records::of(&all);
+            let estimate = sampling.mean_batch_bytes(&records, |numbers| {
+                let batch = numbers.iter().map(|&number| records.message_at(number));
+                let content: u64 = batch.map(encoded_bytes).sum();
                 Ok::<_, TestCaseError>(OVERHEAD_BYTES + content)
             })?;
 

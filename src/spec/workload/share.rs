@@ -4,25 +4,25 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::PartitionBy;
-use super::keys::{Keys, producer_of};
+use super::keys::MessageKeys;
 
 /// The part of a schedule that one producer sends. It is either every `of`-th message, starting
 /// with the `number`-th, or all messages of some of the keys. Together, the `of` producers send
 /// exactly what a single producer would send.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Share {
     /// The producer's number, counted from 1.
     number: u64,
     /// The number of producers.
     of: u64,
-    /// The key generator if messages are partitioned by key; `None` for round-robin.
-    keys: Option<Keys>,
+    /// The keys if messages are partitioned by key; `None` for round-robin.
+    keys: Option<MessageKeys>,
 }
 
 impl PartitionBy {
     /// Applies this partitioning to a producer's `share`. Messages without keys are always assigned
     /// round-robin.
-    pub(crate) fn apply_to(self, share: Share, keys: Option<Keys>) -> Share {
+    pub(crate) fn apply_to(self, share: Share, keys: Option<MessageKeys>) -> Share {
         match keys {
             Some(keys) if self == Self::Key => share.by_key(keys),
             _ => share,
@@ -51,7 +51,7 @@ impl Share {
 
     /// The same share, but with the schedule divided by key: all messages of a key are sent by one
     /// producer.
-    pub fn by_key(self, keys: Keys) -> Self {
+    pub(crate) fn by_key(self, keys: MessageKeys) -> Self {
         // A single producer sends the messages of all keys anyway.
         let keys = if self.of > 1 { Some(keys) } else { None };
         Self { keys, ..self }
@@ -59,7 +59,7 @@ impl Share {
 
     /// How many of a schedule's `messages` are in this share. Returns `None` if the schedule is
     /// divided by key, because counting would then need the key of every message.
-    pub fn messages_of(self, messages: u64) -> Option<u64> {
+    pub fn messages_of(&self, messages: u64) -> Option<u64> {
         if self.keys.is_some() {
             return None;
         }
@@ -70,7 +70,7 @@ impl Share {
 
     /// Like `messages_of`, but also counts a share that is partitioned by key, by computing every
     /// message's key. This takes 5 ns a message, or 25 ns with Zipf's distribution.
-    pub(crate) fn count_messages_of(self, messages: u64) -> u64 {
+    pub(crate) fn count_messages_of(&self, messages: u64) -> u64 {
         if let Some(count) = self.messages_of(messages) {
             return count;
         }
@@ -81,13 +81,13 @@ impl Share {
     /// How long before the schedule's start this producer's first commit interval begins, in
     /// nanoseconds. The offsets of all producers are spread evenly over `interval_ns`, so that few
     /// commit at the same time.
-    pub(crate) fn commit_offset_ns(self, interval_ns: u64) -> u64 {
+    pub(crate) fn commit_offset_ns(&self, interval_ns: u64) -> u64 {
         (u128::from(interval_ns) * u128::from(self.number - 1) / u128::from(self.of)) as u64
     }
 
     /// The number of the first candidate. A candidate is a message that may be in this share. If
     /// the schedule is divided by key, every message is a candidate.
-    pub(super) fn first_candidate(self) -> u64 {
+    pub(super) fn first_candidate(&self) -> u64 {
         if self.keys.is_some() {
             0
         } else {
@@ -96,7 +96,7 @@ impl Share {
     }
 
     /// The stride between the numbers of the messages that may belong to this producer.
-    pub(super) fn candidate_step(self) -> u64 {
+    pub(super) fn candidate_step(&self) -> u64 {
         if self.keys.is_some() { 1 } else { self.of }
     }
 
@@ -107,7 +107,7 @@ impl Share {
         let Some(keys) = &self.keys else {
             return true;
         };
-        producer_of(keys.key_at(message_number), self.of) == self.number - 1
+        keys.producer_at(message_number, self.of) == self.number - 1
     }
 }
 

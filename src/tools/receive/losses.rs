@@ -1,7 +1,7 @@
 //! Warns of each loss of messages that `receive` detects, and counts the losses for a summary.
 
-use crate::model::units::grouped;
-use crate::terminal::console::eprint_warning;
+use crate::base::units::grouped;
+use crate::console::terminal::eprint_warning;
 use s3mq_queue::{Error, Loss};
 
 #[derive(Default)]

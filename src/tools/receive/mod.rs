@@ -20,10 +20,10 @@ use self::losses::Losses;
 use self::output::has_reader_left;
 use self::print::{Format, Printer};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
-use crate::exit::{Exit, Failure};
-use crate::metrics::MetricsArgs;
-use crate::model::units::{Seconds, count, parse_ms};
-use crate::terminal::console::eprint_warning;
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::{Seconds, count, parse_ms};
+use crate::console::metrics::MetricsArgs;
+use crate::console::terminal::eprint_warning;
 use crate::transport::delta::resolve_start;
 use s3mq_queue::command::Problem;
 use s3mq_queue::{

@@ -7,8 +7,8 @@ use std::os::unix::fs::FileExt;
 
 use s3mq_system::Stream;
 
-use crate::input::MAX_MESSAGE_BYTES;
-use crate::terminal::console::eprint_warning;
+use crate::base::input::MAX_MESSAGE_BYTES;
+use crate::console::terminal::eprint_warning;
 
 /// The size of the length that precedes a length-prefixed record.
 const PREFIX_BYTES: u64 = 4;

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::output::Output;
 use super::pipe::Pipe;
-use crate::terminal::console::eprint_warning;
+use crate::console::terminal::eprint_warning;
 use s3mq_queue::rows::write_json;
 use s3mq_queue::{DeadLetter, MessageBatch, Position, Receipt};
 

@@ -1,15 +1,16 @@
 //! Finds the messages in a chunk of input that don't match the table's schema.
 
+use std::borrow::Cow;
 use std::error::Error as _;
 
 use s3mq_queue::rows::{RowBuilder, RowError};
 use s3mq_queue::{Error, QueueProducer};
 
-use crate::input::LineDoubt;
+use crate::base::input::LineDoubt;
 
 /// A message in a chunk of input.
 pub(super) struct InputMessage<'a> {
-    pub(super) key: Option<&'a str>,
+    pub(super) key: Option<Cow<'a, str>>,
     pub(super) data: &'a [u8],
 }
 
@@ -45,7 +46,7 @@ pub(super) async fn send_until_refused(
 ) -> Result<Option<BadMessage>, Error> {
     let nth_unsent = |n: usize| {
         let message = &messages[unsent[n]];
-        (message.key, message.data)
+        (message.key.as_deref(), message.data)
     };
 
     // Without a schema there are no rows to refuse, so one call sends everything.

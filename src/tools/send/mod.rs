@@ -13,12 +13,12 @@ use tokio_util::sync::CancellationToken;
 
 use self::sender::{SendError, Sender};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
-use crate::exit::{Failure, interrupted};
-use crate::input::RecordFormat;
-use crate::metrics::MetricsArgs;
-use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
-use crate::model::units::grouped;
-use crate::model::workload::UNSTAMPED_PRODUCER;
+use crate::base::exit::{Failure, interrupted};
+use crate::base::input::PayloadFormat;
+use crate::base::units::grouped;
+use crate::console::metrics::MetricsArgs;
+use crate::spec::options::{CommitArgs, GroupCommitArgs, WriteArgs};
+use crate::spec::workload::UNSTAMPED_PRODUCER;
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{DataCompression, ErrorKind, ProducerBuilder, Queue, Schema};
 
@@ -27,9 +27,10 @@ use s3mq_queue::{DataCompression, ErrorKind, ProducerBuilder, Queue, Schema};
 pub(crate) struct SendOptions {
     /// How messages are delimited
     #[arg(long, value_enum, default_value = "lines")]
-    format: RecordFormat,
+    format: PayloadFormat,
 
-    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab
+    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab. In CSV, the
+    /// key may be a quoted field
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
@@ -153,12 +154,14 @@ fn producer_builder(
     let mut builder = queue
         .producer()
         .id(UNSTAMPED_PRODUCER)
-        .commit_interval(options.commit.interval())
-        .group_commit(options.group_commit.is_on())
+        .commit_interval(options.commit.autocommit_duration_ms.as_duration())
         .add_columns(options.add_columns)
         .compression(options.data_compression)
         .append_to_existing(options.write.append_to_existing)
         .checkpoints_by(checkpoints);
+    if let Some(group_commit) = options.group_commit.given() {
+        builder = builder.group_commit(group_commit);
+    }
     if options.key_delimiter.is_some() {
         builder = builder.keys(true);
     }

@@ -11,7 +11,7 @@ use s3mq_system::Stream;
 use serde::Serialize;
 use tokio::task::spawn_blocking;
 
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 /// A rejected line. Its content is in `data` or `data_base64`, as in `receive --format json`.
 #[derive(Serialize)]

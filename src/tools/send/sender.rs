@@ -1,5 +1,6 @@
 //! The loop of `send`: takes a chunk of input, splits it into messages, and sends or rejects them.
 
+use std::borrow::Cow;
 use std::io;
 use std::time::Duration;
 
@@ -11,9 +12,11 @@ use super::bad_messages::{BadMessage, InputMessage, check_row, find_bad_rows, se
 use super::rejected::{RejectedFile, Rejection};
 use super::stdin::{Chunks, read_chunks};
 use super::{SendOptions, SendSummary};
-use crate::exit::{Failure, interrupted};
-use crate::input::{LineDoubt, MAX_MESSAGE_BYTES, RecordFormat, Splitter};
-use crate::terminal::console::eprint_warning;
+use crate::base::exit::{Failure, interrupted};
+use crate::base::input::{
+    LineDoubt, MAX_MESSAGE_BYTES, PayloadFormat, Splitter, split_quoted_field,
+};
+use crate::console::terminal::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
 
@@ -23,6 +26,7 @@ use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
 const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
 /// How long a checkpoint or a round of retention may go on after a signal.
 const UPKEEP_GRACE: Duration = Duration::from_secs(1);
+const KEY_IS_NO_TEXT: &str = "has a key that is not UTF-8";
 const REJECTED_HINT: &str = "--rejected FILE saves such lines and goes on";
 
 /// An error that stops `send` before all of the input is committed.
@@ -90,7 +94,7 @@ impl<'a> Sender<'a> {
 
     /// Sends the input and closes the producer.
     pub(super) async fn run(&mut self) -> Result<(), SendError> {
-        if self.options.format == RecordFormat::Csv && self.has_typed_rows().await? {
+        if self.options.format == PayloadFormat::Csv && self.has_typed_rows().await? {
             return Err(SendError::Input(Failure::usage(
                 "--format csv can't be sent to a queue of typed rows; convert each row to a line \
                  of JSON, or send to a queue without a schema",
@@ -199,17 +203,21 @@ impl<'a> Sender<'a> {
         self.refuse_input_of_another_kind()
     }
 
-    /// Fails if a line was in doubt and no line could be sent, since the guess was then right.
+    /// Fails if lines were rejected and none could be sent, since the input is then of another kind.
     fn refuse_input_of_another_kind(&self) -> Result<(), SendError> {
-        if let Some(file) = &self.rejected
-            && let Some(doubt) = self.doubts.first()
-            && file.lines == self.splitter.records()
-        {
-            return Err(SendError::Input(Failure::usage(format!(
-                "standard input: no line could be sent, and one {doubt}"
-            ))));
+        let Some(file) = &self.rejected else {
+            return Ok(());
+        };
+        if file.lines == 0 || file.lines < self.splitter.records() {
+            return Ok(());
         }
-        Ok(())
+        let cause = match self.doubts.first() {
+            Some(doubt) => format!(", and one {doubt}"),
+            None => format!("; {} has the reasons", file.path.display()),
+        };
+        Err(SendError::Input(Failure::usage(format!(
+            "standard input: no line could be sent{cause}"
+        ))))
     }
 
     /// Waits for the next chunk, which is empty at the end of the input.
@@ -377,10 +385,11 @@ impl<'a> Sender<'a> {
         bad_messages: &mut Vec<BadMessage>,
     ) -> io::Result<()> {
         let key_delimiter = self.options.key_delimiter.as_deref();
+        let format = self.options.format;
         self.splitter.feed_borrowed(chunk, joined, |record, doubt| {
             let message = match doubt {
                 Some(doubt) => Err(doubt.to_string()),
-                None => message_of(record, key_delimiter),
+                None => message_of(record, format, key_delimiter),
             };
             match message {
                 Ok(message) => messages.push(message),
@@ -408,6 +417,7 @@ impl<'a> Sender<'a> {
 /// "line 7 ...".
 fn message_of<'a>(
     record: &'a [u8],
+    format: PayloadFormat,
     key_delimiter: Option<&str>,
 ) -> Result<InputMessage<'a>, String> {
     let Some(delimiter) = key_delimiter else {
@@ -416,15 +426,28 @@ fn message_of<'a>(
             data: record,
         });
     };
+    if format == PayloadFormat::Csv
+        && let Some((key, rest)) = split_quoted_field(record)
+    {
+        let data = rest.strip_prefix(delimiter.as_bytes()).ok_or_else(|| {
+            format!("has no {delimiter:?} after its first field, which --key-delimiter needs")
+        })?;
+        let key = String::from_utf8(key).map_err(|_| KEY_IS_NO_TEXT)?;
+        return Ok(InputMessage {
+            key: Some(Cow::Owned(key)),
+            data,
+        });
+    }
+
     let mut windows = record.windows(delimiter.len());
     let Some(key_end) = windows.position(|window| window == delimiter.as_bytes()) else {
         return Err(format!(
             "has no {delimiter:?}; with --key-delimiter, every message needs a key"
         ));
     };
-    let key = str::from_utf8(&record[..key_end]).map_err(|_| "has a key that is not UTF-8")?;
+    let key = str::from_utf8(&record[..key_end]).map_err(|_| KEY_IS_NO_TEXT)?;
     Ok(InputMessage {
-        key: Some(key),
+        key: Some(Cow::Borrowed(key)),
         data: &record[key_end + delimiter.len()..],
     })
 }

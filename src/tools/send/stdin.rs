@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use s3mq_system::Stream;
 use tokio::sync::mpsc;
 
-use crate::input::{self, RecordFormat};
+use crate::base::input::{self, PayloadFormat};
 
 /// The maximum number of bytes per read.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -18,7 +18,7 @@ const CHUNKS_AHEAD: usize = 4;
 pub(super) type Chunks = mpsc::Receiver<io::Result<Bytes>>;
 
 /// Starts the thread that reads `stdin`.
-pub(super) fn read_chunks(stdin: Stream, format: RecordFormat) -> Chunks {
+pub(super) fn read_chunks(stdin: Stream, format: PayloadFormat) -> Chunks {
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
     tokio::task::spawn_blocking(move || {
         let result = forward_chunks(stdin, format, &sender);
@@ -31,7 +31,7 @@ pub(super) fn read_chunks(stdin: Stream, format: RecordFormat) -> Chunks {
 /// Decodes `stdin` into the channel, until the input ends or the channel is closed.
 fn forward_chunks(
     stdin: Stream,
-    format: RecordFormat,
+    format: PayloadFormat,
     sender: &mpsc::Sender<io::Result<Bytes>>,
 ) -> io::Result<()> {
     let mut source = input::decoded(stdin, format)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::metrics;
+use crate::console::metrics;
 use s3mq_queue::ErrorKind;
 use s3mq_queue::command::Monitor;
 

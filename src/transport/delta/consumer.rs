@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::model::client::Client;
-use s3mq_queue::command::{ConsumerSettings, DeltalakeConsumer};
-use s3mq_queue::{Error, Queue, QueueConsumer, Received};
+use crate::spec::client::Client;
+use s3mq_queue::command::{ConsumerOptions, DeltalakeConsumer, Received};
+use s3mq_queue::{Error, Queue, QueueConsumer};
 
 pub(super) enum Consumer {
     S3mq(Box<QueueConsumer>),
@@ -16,7 +16,7 @@ impl Consumer {
     pub(super) async fn open(
         queue: &Queue,
         client: Client,
-        options: ConsumerSettings,
+        options: ConsumerOptions,
     ) -> Result<Self, Error> {
         Ok(match client {
             Client::S3mq => Self::S3mq(Box::new(queue.consumer_with(options).await?)),

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::io::{self, Write};
 use std::iter::repeat;
 
-use crate::model::workload::due_us;
+use crate::spec::workload::due_us;
 use crate::transport::{Delivery, Head, Lost, StreamRange};
-use s3mq_queue::{BatchPart, LostFile, Messages, Position, ReceivedBatch};
+use s3mq_queue::Position;
+use s3mq_queue::command::{BatchPart, LostFile, Messages, ReceivedBatch};
 
 /// Rows of one data file.
 pub(crate) enum Rows {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::model::hosts::RoundTrips;
-use crate::terminal::console::eprint_warning;
+use crate::console::terminal::eprint_warning;
+use crate::results::hosts::RoundTrips;
 use s3mq_queue::command::measure_round_trips;
 use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
 

@@ -8,9 +8,9 @@ use rand::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::model::config::{Subscribed, WorkTime};
-use s3mq_queue::command::Inbox;
-use s3mq_queue::{Delivery, Error, Messages};
+use crate::spec::options::{Subscribed, WorkTime};
+use s3mq_queue::Error;
+use s3mq_queue::command::{Delivery, Inbox, Messages};
 
 /// The resolution of tokio's timer.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);

@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::steady::{Steady, SteadyMeter};
-use crate::model::bandwidth::Transfers;
-use crate::model::cost::Load;
-use crate::model::cost::bill::{Loads, RoleLoads};
-use crate::model::role::Kind;
+use crate::results::bandwidth::Transfers;
+use crate::results::cost::Load;
+use crate::results::cost::bill::{Loads, RoleLoads};
+use crate::spec::role::Kind;
 use crate::transport::{Health, Traffic};
 use s3mq_queue::Queue;
 use s3mq_queue::storage::{RequestBreakdown, Store, StoreStalls};

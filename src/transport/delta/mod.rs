@@ -20,8 +20,8 @@ mod upkeep;
 
 pub(crate) use delivery::Rows;
 pub(crate) use preload::Preload;
-pub(crate) use queue_errors::{ReceiveError, consumer_failure, failure};
+#[cfg(test)]
 pub(crate) use sender::TableSender;
 pub(crate) use store_errors::{connect_offering_creation, connect_store};
-pub(crate) use table::{Table, receiver, resolve_start};
+pub(crate) use table::{Table, resolve_start};
 pub(crate) use tables::{Tables, fault_counts};

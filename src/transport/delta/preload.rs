@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::{Exit, Failure, interrupted};
-use crate::model::events::{Event, progress_ticks};
-use crate::model::role::Role;
-use crate::terminal::console::Progress;
+use crate::base::exit::{Exit, Failure, interrupted};
+use crate::console::terminal::Progress;
+use crate::results::events::{Event, progress_ticks};
+use crate::spec::role::Role;
 use s3mq_clock::{Anchor, monotonic_ns};
-use s3mq_queue::OptionalColumn;
-use s3mq_queue::{PreloadOptions, Queue, Writers};
+use s3mq_queue::Queue;
+use s3mq_queue::command::{OptionalColumn, PreloadOptions, Writers};
 
 /// Returns the message for the next commit: the current time in Unix seconds. Returns `None` once
 /// `stop` is cancelled, which ends the preload.
@@ -32,21 +32,22 @@ pub(crate) struct Preload {
 impl Preload {
     /// Sets up a preload with the same columns and commit settings as the bench's producers.
     pub(crate) fn new(role: &Role) -> Self {
-        let run = &role.info.settings;
+        let spec = &role.spec;
         let mut columns = Vec::new();
-        if run.key_count.is_some() {
+        if spec.has_keys() {
             columns.push(OptionalColumn::Key);
         }
         columns.extend(role.payload_file().column());
-        let producers = NonZeroU16::new(run.producers / run.tables).unwrap_or(NonZeroU16::MIN);
+        let producers = NonZeroU16::new(spec.workload.producers / spec.workload.tables)
+            .unwrap_or(NonZeroU16::MIN);
         Self {
             writers: Writers {
                 producers,
-                group_commit: run.has_group_commit,
+                group_commit: spec.has_group_commit(),
             },
             options: PreloadOptions {
-                versions: run.preload_versions,
-                checkpoint_interval: run.checkpoint_interval,
+                versions: spec.preload_versions(),
+                checkpoint_interval: spec.checkpoint_interval(),
                 columns,
                 append_to_existing: false,
                 anchor: role.anchor.clone(),

@@ -3,8 +3,8 @@
 
 use std::io;
 
-use crate::exit::{Exit, Failure};
-use crate::terminal::advice::{is_given, may_advise, on_same_store};
+use crate::base::exit::{Exit, Failure};
+use crate::console::advice::{is_given, may_advise, on_same_store};
 use s3mq_queue::Error;
 use s3mq_queue::command::Problem;
 
@@ -97,4 +97,90 @@ fn advice_on_removed_rows() -> String {
          --ignore-removes delivers those rows, and rewritten rows again; to leave deleted rows \
          out, {start_from_snapshot}"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use s3mq_queue::fixtures::sample_errors;
+
+    use super::*;
+
+    /// The exit codes of the named errors: in a command, and in the consumer role.
+    const EXIT_CODES: [([u8; 2], &str); 4] = [
+        (
+            [1, 1],
+            "Storage Request Stalled Commit CommitUnknown Table OutsideLog NoTable Unsupported \
+             Obstructed TxnConflict Vanished Checkpoint Batch RowsRemoved TaskEnded LeaseHeld \
+             Superseded LeaseForeign LeaseEnded NoConditions LeaseStore Held",
+        ),
+        ([1, 3], "Gap CleanedAway Unreadable MadeAnew BadEntry"),
+        ([2, 1], "ForeignTable Foreign"),
+        (
+            [2, 2],
+            "OtherType Missing InsideTable NotEmpty OtherKey OtherContent",
+        ),
+    ];
+
+    fn samples() -> BTreeMap<String, Error> {
+        sample_errors(&"billing".parse().unwrap())
+            .into_iter()
+            .collect()
+    }
+
+    #[test]
+    fn every_error_keeps_its_exit_code() {
+        let mut samples = samples();
+        for (codes, names) in EXIT_CODES {
+            for name in names.split(' ') {
+                let error = samples.remove(name).unwrap();
+                let failures: [Failure; 2] =
+                    [error.clone().into(), ReceiveError::Queue(error).into()];
+                assert_eq!(failures[0].message, failures[1].message);
+                assert_eq!(failures.map(|one| one.exit.code()), codes, "{name}");
+            }
+        }
+        assert!(
+            samples.is_empty(),
+            "no exit code is pinned for {:?}",
+            samples.keys()
+        );
+    }
+
+    #[test]
+    fn every_error_has_a_sample() {
+        let source = std::fs::read_to_string("crates/queue/src/error.rs").unwrap();
+        let body = source
+            .split_once("enum CoreError {")
+            .unwrap()
+            .1
+            .split_once("\n}")
+            .unwrap()
+            .0;
+        let names = body
+            .lines()
+            .filter_map(|line| line.strip_prefix("    ")?.split([' ', '(', ',']).next());
+        let mut variants: Vec<_> = names
+            .filter(|name| name.starts_with(char::is_uppercase))
+            .collect();
+        variants.sort_unstable();
+        assert_eq!(variants, Vec::from_iter(samples().into_keys()));
+    }
+
+    #[test]
+    fn only_the_command_line_names_options() {
+        for (name, option) in [
+            ("Stalled", "--stall-timeout-seconds"),
+            ("CleanedAway", "--retention"),
+            ("ForeignTable", "--append-to-existing"),
+            ("Foreign", "--prefix"),
+            ("RowsRemoved", "--ignore-removes"),
+        ] {
+            let error = samples().remove(name).unwrap();
+            assert!(!error.to_string().contains("--"), "{error}");
+            let Failure { message, .. } = error.into();
+            assert!(message.contains(option), "{message}");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Receives all messages of a table.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,20 +10,23 @@ use super::consumer::Consumer;
 use super::delivery::{Rows, report_loss};
 use super::link::Link;
 use super::queue_errors::ReceiveError;
-use crate::measure::Follows;
-use crate::model::client::Client;
-use crate::model::events::Ended;
-use crate::model::role::Kind;
+use crate::base::measure::Follows;
+use crate::results::events::{Ended, ProducerEpoch};
+use crate::spec::client::Client;
+use crate::spec::role::Kind;
+use crate::transport::receiver::say_skipped;
 use crate::transport::{Closed, Delivery, Health, Received, Receiver};
-use s3mq_queue::command::ConsumerSettings;
-use s3mq_queue::{Error, Queue, Start};
+use s3mq_queue::command::{ConsumerOptions, EndedStreams, Start};
+use s3mq_queue::{Error, Queue};
 
 pub(super) struct TableReceiver {
     state: State,
     client: Client,
-    options: ConsumerSettings,
+    options: ConsumerOptions,
     link: Link,
     follows: Follows,
+    /// The streams that are left out.
+    skipped: BTreeSet<ProducerEpoch>,
     first_version: u64,
     cold_open: Option<Duration>,
 }
@@ -43,7 +47,7 @@ impl TableReceiver {
     pub(super) async fn open(
         queue: &Queue,
         client: Client,
-        options: ConsumerSettings,
+        options: ConsumerOptions,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
         // Pin the queue to this table, so that reopening after a pause can't pick up a different
@@ -66,6 +70,7 @@ impl TableReceiver {
             } else {
                 Follows::All
             },
+            skipped: BTreeSet::new(),
             first_version: consumer.first_version(),
             cold_open: consumer.cold_open(),
             state: State::Open(consumer),
@@ -74,6 +79,47 @@ impl TableReceiver {
             options,
         })
     }
+
+    /// Like [`Self::open`] at the earliest version, but leaves out the streams that have `ended`.
+    pub(super) async fn open_after(
+        ended: EndedStreams,
+        queue: &Queue,
+        client: Client,
+        mut options: ConsumerOptions,
+        commit_interval: Duration,
+    ) -> Result<Self, Error> {
+        if let Some(version) = ended.next_version {
+            options.start = Start::Version(version);
+        }
+        let mut receiver = Self::open(queue, client, options, commit_interval).await?;
+        if ended.next_version.is_some() {
+            // No other stream has begun before that version.
+            receiver.follows = Follows::All;
+        }
+
+        let counts = ended.ends.iter().map(|end| end.count);
+        say_skipped(ended.ends.len(), counts.fold(0, u64::saturating_add));
+        receiver.skipped = ended.ends.iter().map(|end| end.by).collect();
+        Ok(receiver)
+    }
+}
+
+/// Receives the next item that belongs to none of the `skipped` streams. Cancel safe.
+async fn receive_except(
+    skipped: &BTreeSet<ProducerEpoch>,
+    consumer: &mut Consumer,
+) -> Result<Option<s3mq_queue::command::Received>, Error> {
+    while let Some(received) = consumer.receive().await? {
+        let stream = match &received {
+            s3mq_queue::command::Received::Batch(batch) => batch.origin.map(|origin| origin.by),
+            s3mq_queue::command::Received::Lost(file) => file.origin.map(|origin| origin.by),
+            s3mq_queue::command::Received::End(end) => Some(end.by),
+        };
+        if !stream.is_some_and(|stream| skipped.contains(&stream)) {
+            return Ok(Some(received));
+        }
+    }
+    Ok(None)
 }
 
 #[async_trait]
@@ -98,13 +144,13 @@ impl Receiver for TableReceiver {
                 return Ok(Received::Resumed(reopened.pause_ended_us));
             }
         };
-        Ok(match consumer.receive().await? {
-            Some(s3mq_queue::Received::Batch(batch)) => {
+        Ok(match receive_except(&self.skipped, consumer).await? {
+            Some(s3mq_queue::command::Received::Batch(batch)) => {
                 self.link.sample();
                 Received::Batch(Rows::OfTable(Box::new(batch)))
             }
-            Some(s3mq_queue::Received::End(end)) => Received::End(end),
-            Some(s3mq_queue::Received::Lost(file)) => Received::Lost(report_loss(&file)),
+            Some(s3mq_queue::command::Received::End(end)) => Received::End(end),
+            Some(s3mq_queue::command::Received::Lost(file)) => Received::Lost(report_loss(&file)),
             None => Received::Nothing,
         })
     }

@@ -9,12 +9,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::link::Link;
-use crate::model::client::Client;
-use crate::model::events::{CheckpointCounts, Mark, MarkKind, Requests};
-use crate::model::role::Kind;
+use crate::results::events::{CheckpointCounts, Mark, MarkKind, Requests};
+use crate::spec::client::Client;
+use crate::spec::role::Kind;
 use crate::transport::{Acknowledged, Health, Sender, Sent};
-use s3mq_queue::command::{DeltalakeProducer, PacedProducer, ProducerSettings};
-use s3mq_queue::{Batch, Checkpoint, CheckpointOutcome, Error, Notice, Queue};
+use s3mq_queue::command::{
+    Batch, Checkpoint, CheckpointOutcome, DeltalakeProducer, Notice, PacedProducer, ProducerOptions,
+};
+use s3mq_queue::{Error, Queue};
 
 pub(crate) struct TableSender {
     producer: Producer,
@@ -34,7 +36,7 @@ impl TableSender {
     pub(crate) async fn open(
         queue: &Queue,
         client: Client,
-        mut settings: ProducerSettings,
+        mut settings: ProducerOptions,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
         let (notice_sender, received) = mpsc::unbounded_channel();
@@ -93,7 +95,13 @@ impl Sender for TableSender {
     }
 
     fn acknowledged(&mut self) -> Acknowledged {
-        self.notices.take()
+        let mut acknowledged = self.notices.take();
+        if let Producer::Deltalake(producer) = &mut self.producer {
+            while let Ok(us) = producer.put_times_us.try_recv() {
+                acknowledged.put_times.record(us, 1);
+            }
+        }
+        acknowledged
     }
 
     async fn finish(&mut self) -> Result<(), Error> {
@@ -110,8 +118,6 @@ impl Sender for TableSender {
                 (producer.epoch, producer.cold_open, appended)
             }
             Producer::Deltalake(producer) => {
-                // The library writes a checkpoint within a commit, so there is no notice of it.
-                self.notices.checkpoints.made = producer.checkpoints();
                 (producer.epoch, producer.cold_open, producer.appended())
             }
         };

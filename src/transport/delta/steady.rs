@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use crate::model::cost::Load;
+use crate::results::cost::Load;
 
 /// When this many readings are stored, half of them are dropped.
 const MAX_READINGS: usize = 512;

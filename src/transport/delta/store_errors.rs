@@ -1,8 +1,8 @@
 //! Converts the store's errors for the command line, adding an exit code and advice on which option
 //! to use.
 
-use crate::exit::Failure;
-use crate::terminal::advice::may_advise;
+use crate::base::exit::Failure;
+use crate::console::advice::may_advise;
 use s3mq_queue::storage::{Config, ConfigError, Store};
 use s3mq_queue::{Error, Remedy, command};
 

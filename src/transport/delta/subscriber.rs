@@ -17,14 +17,14 @@ use super::handler::{Handler, ReadyHandler};
 use super::link::Link;
 use super::queue_errors::ReceiveError;
 use super::test_messages::are_test_messages;
-use crate::measure::Follows;
-use crate::model::config::Subscribed;
-use crate::model::events::{Ended, Event, SubscriptionSummary, progress_ticks};
-use crate::model::role::Kind;
-use crate::model::units::Seconds;
+use crate::base::measure::Follows;
+use crate::base::units::Seconds;
+use crate::results::events::{Ended, Event, SubscriptionSummary, progress_ticks};
+use crate::spec::options::Subscribed;
+use crate::spec::role::Kind;
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
-use s3mq_queue::command::{Dispatch, OpenSubscription};
-use s3mq_queue::{Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle};
+use s3mq_queue::command::{Delivery, Dispatch, Messages, OpenSubscription, SubscriptionHandle};
+use s3mq_queue::{Error, ErrorKind, Queue};
 
 /// How long an interrupted consumer waits for its subscription to finish opening, so that it can
 /// release the lease.

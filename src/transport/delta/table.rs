@@ -1,7 +1,5 @@
 //! Implements [`Topic`] for a Delta table.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -12,17 +10,15 @@ use super::receiver::TableReceiver;
 use super::sender::TableSender;
 use super::subscriber::Subscriber;
 use super::{backlog, upkeep};
-use crate::exit::Failure;
-use crate::model::client::Client;
-use crate::model::config::Subscribed;
-use crate::model::events::Event;
-use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::terminal::console::eprint_warning;
+use crate::base::exit::{Failure, interrupted};
+use crate::console::terminal::eprint_warning;
+use crate::results::events::Event;
+use crate::spec::options::StoredProducerArgs;
+use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 use crate::transport::{ReceiverOf, Report, Topic};
-use s3mq_clock::Anchor;
-use s3mq_queue::command::{self, MakeCheckpoint};
+use s3mq_queue::command::{self, MakeCheckpoint, OptionalColumn, Start};
 use s3mq_queue::storage::{LakePath, Store};
-use s3mq_queue::{OptionalColumn, Queue, Start, StartAt};
+use s3mq_queue::{Queue, StartAt};
 
 pub(crate) struct Table {
     pub(crate) queue: Queue,
@@ -54,9 +50,9 @@ impl Table {
 
     /// Publishes the backlog of a consumer's subscription as a metric, until the returned `JoinSet`
     /// is dropped.
-    pub(crate) fn watch_backlog(&self, settings: &ReceiverSettings) -> Option<JoinSet<()>> {
+    pub(crate) fn watch_backlog(&self, settings: &ConsumerSettings) -> Option<JoinSet<()>> {
         let name = settings.subscription_name()?.to_string();
-        let queue = self.role_queue(settings.uses_notifications);
+        let queue = self.role_queue(settings.spec.uses_notifications());
         let monitor = queue.monitor(&name).ok()?;
         Some(backlog::watch(monitor))
     }
@@ -78,45 +74,45 @@ impl Table {
 }
 
 /// Translates the producer role's settings into the queue library's options.
-fn producer_options(settings: &ProducerSettings) -> command::ProducerSettings {
-    let mut options = command::ProducerSettings::default();
+fn producer_options(settings: &ProducerSettings) -> command::ProducerOptions {
+    let spec = &settings.spec;
+    let mut options = command::ProducerOptions::default();
     options.producer_id = settings.producer_id;
-    options.data_format = settings.message.data_format();
-    options.checkpoint_interval = settings.table.client.default_checkpoint_interval();
-    if let Some(interval) = settings.table.checkpoint_interval {
-        options.checkpoint_interval = interval;
-        options.makes_extra_checkpoints = false;
-    }
-    options.append_to_existing = settings.table.append_to_existing;
+    // The pattern names every option, so that the compiler asks what a new one sets.
+    let StoredProducerArgs {
+        data_encoding,
+        data_compression,
+    } = spec.producer_args();
+    options.data_format.encoding = data_encoding;
+    options.data_format.compression = data_compression;
+    options.checkpoint_interval = spec.checkpoint_interval();
+    options.makes_extra_checkpoints = spec.given_checkpoint_interval().is_none();
+    options.append_to_existing = settings.append_to_existing;
     options.anchor = settings.anchor.clone();
-    if settings.keys.is_some() {
+    if spec.has_keys() {
         options.columns.push(OptionalColumn::Key);
     }
     if settings.records.is_some() {
         options.columns.push(OptionalColumn::DueUs);
     }
-    if let Some(rows) = &settings.rows {
-        options.schema = Some(rows.schema.clone());
-        options.key = rows.key.clone();
+    if let Some(rows) = spec.rows() {
+        options.schema = Some(rows.table.schema.clone());
+        options.key = rows.table.key.clone();
     }
-    if settings.commits_together {
-        options.group_commit = Some(settings.commit_interval);
+    if settings.spec.has_group_commit() {
+        options.group_commit = Some(settings.spec.commit_interval().as_duration());
     }
     options
 }
 
 /// Translates the consumer role's settings into the queue library's options. `start` is
 /// `settings.start` after [`resolve_start`].
-fn consumer_options(
-    settings: &ReceiverSettings,
-    start: Start,
-    anchor: &Anchor,
-) -> command::ConsumerSettings {
+fn consumer_options(settings: &ConsumerSettings, start: Start) -> command::ConsumerOptions {
     let flow = &settings.flow;
-    let mut options = command::ConsumerSettings::for_any_table();
+    let mut options = command::ConsumerOptions::for_any_table();
     options.start = start;
     options.from_snapshot = settings.start == StartAt::Snapshot;
-    options.poll = settings.poll;
+    options.poll = settings.spec.polling();
     options.max_inflight_messages = flow.max_inflight_messages as usize;
     if let Some(bytes) = flow.max_inflight_bytes {
         options.max_inflight_bytes = bytes as usize;
@@ -124,7 +120,7 @@ fn consumer_options(
     }
     options.skip_change_commits = flow.skip_change_commits;
     options.ignore_removes = flow.ignore_removes;
-    options.anchor = anchor.clone();
+    options.anchor = settings.anchor.clone();
     options
 }
 
@@ -135,13 +131,17 @@ impl Topic for Table {
     type Error = ReceiveError;
 
     async fn sender(&self, settings: &ProducerSettings) -> Result<TableSender, Failure> {
-        let table = &settings.table;
+        let spec = &settings.spec;
         let options = producer_options(settings).checkpoints_by(self.checkpoints());
-        let queue = self.role_queue(table.uses_notifications);
-        let interval = settings.commit_interval;
-        let mut sender = TableSender::open(&queue, table.client, options, interval).await?;
-        if let Some(retention) = table.retention {
-            let rounds = upkeep::retain(self.flags.clone(), retention, table.keep_unacknowledged);
+        let queue = self.role_queue(spec.uses_notifications());
+        let interval = settings.spec.commit_interval().as_duration();
+        let client = spec.client().unwrap_or_default();
+        let mut sender = TableSender::open(&queue, client, options, interval).await?;
+        if settings.maintains_table
+            && let Some(retention) = spec.retention()
+        {
+            let rounds =
+                upkeep::retain(self.flags.clone(), retention, settings.keep_unacknowledged);
             sender.background.spawn(s3mq_seam::in_this_process(rounds));
         }
         Ok(sender)
@@ -149,35 +149,35 @@ impl Topic for Table {
 
     async fn receiver(
         &self,
-        settings: &ReceiverSettings,
-        anchor: &Anchor,
+        settings: &ConsumerSettings,
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         let start =
             resolve_start(settings.start, &self.queue, settings.subscription_name()).await?;
-        let options = consumer_options(settings, start, anchor);
-        let queue = self.role_queue(settings.uses_notifications);
-        let mut subscription = settings.subscription.clone();
-        if let Some(subscription) = &mut subscription {
-            subscription.options.consumer = options.clone();
+        let options = consumer_options(settings, start);
+        let queue = self.role_queue(settings.spec.uses_notifications());
+        let interval = settings.spec.commit_interval().as_duration();
+        if let Some(mut subscription) = settings.subscription.clone() {
+            subscription.options.consumer = options;
             // A refused message holds its key back, as it does for users.
             subscription.options.consumer.with_keys = subscription.nack_rate > 0.0;
+            let subscriber =
+                Subscriber::open(&queue, &subscription, interval, stop, report).await?;
+            return Ok(Box::new(subscriber));
         }
 
-        let interval = settings.commit_interval;
-        let client = settings.client;
-        let receiver = receiver(
-            &queue,
-            client,
-            options,
-            subscription,
-            interval,
-            stop,
-            report,
-        )
-        .await?;
-        Ok(receiver)
+        let client = settings.spec.client().unwrap_or_default();
+        let opened = if settings.skips_ended_streams {
+            let ended = stop.run_until_cancelled(queue.ended_streams()).await;
+            let ended = ended.ok_or_else(interrupted)?.map_err(ReceiveError::from)?;
+            TableReceiver::open_after(ended, &queue, client, options, interval).await
+        } else {
+            TableReceiver::open(&queue, client, options, interval).await
+        };
+        let receiver = opened.map_err(ReceiveError::from)?;
+        report(Event::Ready);
+        Ok(Box::new(receiver))
     }
 }
 
@@ -202,25 +202,4 @@ pub(crate) async fn resolve_start(
         }
     }
     Ok(resolved.start)
-}
-
-/// Opens a receiver for `subscription`, or for the whole table if there is no subscription. Only
-/// our own client has subscriptions.
-pub(crate) async fn receiver(
-    queue: &Queue,
-    client: Client,
-    options: command::ConsumerSettings,
-    subscription: Option<Subscribed>,
-    commit_interval: Duration,
-    stop: &CancellationToken,
-    mut report: impl FnMut(Event),
-) -> Result<ReceiverOf<Table>, ReceiveError> {
-    if let Some(subscription) = subscription {
-        let subscriber =
-            Subscriber::open(queue, &subscription, commit_interval, stop, report).await?;
-        return Ok(Box::new(subscriber));
-    }
-    let receiver = TableReceiver::open(queue, client, options, commit_interval).await?;
-    report(Event::Ready);
-    Ok(Box::new(receiver))
 }

@@ -7,15 +7,16 @@ use chrono::{DateTime, SecondsFormat};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::exit::Failure;
-use crate::model::result::FaultCount;
-use crate::model::run::RunSettings;
-use crate::model::units::Rate;
-use crate::model::workload::own_stamp_us;
-use crate::terminal::advice::{on_same_store, quoted};
+use crate::base::exit::Failure;
+use crate::base::units::Rate;
+use crate::console::advice::{on_same_store, quoted};
+use crate::results::result::FaultCount;
+use crate::spec::RunSpec;
+use crate::spec::workload::own_stamp_us;
 use crate::transport::Transport;
+use s3mq_queue::command::{Foreign, Lease};
 use s3mq_queue::storage::{Prefix, Store};
-use s3mq_queue::{Error, ErrorKind, Foreign, Lease, Queue};
+use s3mq_queue::{Error, ErrorKind, Queue};
 use s3mq_server::Server;
 
 /// The time budget for cleanup: releasing the prefix's lock and, if the bench ends early, emptying
@@ -57,8 +58,8 @@ impl Tables {
     }
 
     /// The tables of a rate, including their dead-letter tables.
-    fn all_tables(&self, run: &RunSettings, rate: Rate) -> Result<Vec<Queue>, Error> {
-        all_directories(run, rate)
+    fn all_tables(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<Queue>, Error> {
+        all_directories(spec, rate)
             .iter()
             .map(|directory| Queue::at(&self.store, self.prefix_of(directory)))
             .collect()
@@ -66,8 +67,8 @@ impl Tables {
 }
 
 /// The directories of a rate's tables, relative to the prefix.
-fn directories(run: &RunSettings, rate: Rate) -> Vec<String> {
-    match run.tables {
+fn directories(spec: &RunSpec, rate: Rate) -> Vec<String> {
+    match spec.workload.tables {
         1 => vec![rate.to_string()],
         tables => (1..=tables)
             .map(|table| format!("{rate}/{table}"))
@@ -76,9 +77,13 @@ fn directories(run: &RunSettings, rate: Rate) -> Vec<String> {
 }
 
 /// The directories of a rate's tables and of their dead-letter tables, if there may be any.
-fn all_directories(run: &RunSettings, rate: Rate) -> Vec<String> {
-    let mut directories = directories(run, rate);
-    if run.subscription.has_dead_letters() {
+fn all_directories(spec: &RunSpec, rate: Rate) -> Vec<String> {
+    let mut directories = directories(spec, rate);
+    if spec
+        .subscribed()
+        .iter()
+        .any(|one| one.options.max_redeliveries.is_some())
+    {
         let dead_letters: Vec<_> = directories
             .iter()
             .map(|table| format!("{table}-dead-letter"))
@@ -90,13 +95,13 @@ fn all_directories(run: &RunSettings, rate: Rate) -> Vec<String> {
 
 #[async_trait]
 impl Transport for Tables {
-    async fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
+    async fn check(&self, spec: &RunSpec, rates: &[Rate]) -> Result<(), Failure> {
         // Check for other programs' objects before locking, because the lock would leave an object
         // among them.
         let root = Queue::at(&self.store, self.prefix.clone())?;
         let directories: Vec<_> = rates
             .iter()
-            .flat_map(|&rate| all_directories(run, rate))
+            .flat_map(|&rate| all_directories(spec, rate))
             .collect();
         if root.refuse_foreign(&directories).await.is_err() {
             // Another bench may have deleted its table between the listing and the look at the
@@ -146,21 +151,21 @@ impl Transport for Tables {
         ))
     }
 
-    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure> {
-        for table in self.all_tables(run, rate)? {
+    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
+        for table in self.all_tables(spec, rate)? {
             refuse_real_queue(&table).await?;
             if let Some(foreign) = table.empty_directory().await? {
                 return Err(Error::foreign_objects(table.url(), foreign).into());
             }
         }
-        Ok(directories(run, rate)
+        Ok(directories(spec, rate)
             .iter()
             .map(|directory| self.prefix_of(directory).to_string())
             .collect())
     }
 
-    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure> {
-        let tables = self.all_tables(run, rate)?;
+    async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure> {
+        let tables = self.all_tables(spec, rate)?;
         for (index, table) in tables.iter().enumerate() {
             match empty_own_table(table, LOG_SEARCH_TIMEOUT).await {
                 Ok(None) => {}
@@ -176,9 +181,9 @@ impl Transport for Tables {
         Ok(())
     }
 
-    async fn abandon(&self, run: &RunSettings, rate: Rate) {
+    async fn abandon(&self, spec: &RunSpec, rate: Rate) {
         let mut grace = self.grace.lock().await;
-        for table in self.all_tables(run, rate).unwrap_or_default() {
+        for table in self.all_tables(spec, rate).unwrap_or_default() {
             tidy(&table, &mut grace).await;
         }
     }

@@ -1,7 +1,7 @@
 //! Tells test messages from real ones, which a measuring consumer must not acknowledge.
 
 use super::delivery::Rows;
-use crate::model::workload::{UNSTAMPED_PRODUCER, due_us};
+use crate::spec::workload::{UNSTAMPED_PRODUCER, due_us};
 use crate::transport::Delivery;
 
 /// The start of 2020. A smaller number at the start of a message is no stamp.

@@ -7,12 +7,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::model::events::{Event, Requests};
-use crate::model::units::Seconds;
-use crate::process::child::{Child, ChildEvent};
-use crate::terminal::console::{eprint_warning, print_event};
-use s3mq_queue::command::MakeCheckpoint;
-use s3mq_queue::{CheckpointOptions, RetentionOptions};
+use crate::base::units::Seconds;
+use crate::console::process::child::{Child, ChildEvent};
+use crate::console::terminal::{eprint_warning, print_event};
+use crate::results::events::{Event, Requests};
+use s3mq_queue::command::{CheckpointOptions, MakeCheckpoint, RetentionOptions};
 
 /// The requests that a checkpoint took, and its outcome, as [`MakeCheckpoint`] returns them.
 type Checkpointed = (Requests, Result<(), String>);

@@ -3,11 +3,11 @@
 
 use super::Transport;
 use super::delta::Table;
-use crate::exit::Failure;
-use crate::model::config::Cleanup;
-use crate::model::info::RunInfo;
-use crate::model::kafka::{KafkaArgs, KafkaInfo};
-use crate::profile::Source;
+use crate::base::exit::Failure;
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::{KafkaArgs, KafkaInfo};
+use crate::spec::options::Cleanup;
+use crate::transport::profile::Source;
 
 /// This type has no values, so its methods can never be called.
 pub(crate) enum Cluster {}

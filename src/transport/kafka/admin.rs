@@ -13,8 +13,8 @@ use super::client::{
 };
 use super::native::{CreateMode, create_topic};
 use super::settings::Settings;
-use crate::exit::Failure;
-use crate::model::kafka::KafkaInfo;
+use crate::base::exit::Failure;
+use crate::spec::kafka::KafkaInfo;
 
 pub(super) struct Admin {
     client: Arc<Client<AdminClient<DefaultClientContext>>>,

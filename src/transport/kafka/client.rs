@@ -9,7 +9,7 @@ use rdkafka::config::FromClientConfigAndContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::{ClientConfig, ClientContext};
 
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 /// How long to wait for the answer to any request, except for the delivery of a message.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);

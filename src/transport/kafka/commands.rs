@@ -11,10 +11,12 @@ use super::names::{is_bench_group, is_bench_topic};
 use super::probe::{Offsets, Probe};
 use super::topics::TrialStream;
 use super::{Cluster, Topics};
-use crate::exit::{Failure, interrupted};
-use crate::model::settings::ReceiverSettings;
-use crate::process::signals;
-use crate::terminal::console::print_verbatim;
+use crate::base::exit::{Failure, interrupted};
+use crate::console::process::signals;
+use crate::console::terminal::print_verbatim;
+use crate::spec::settings::ConsumerSettings;
+use crate::spec::{KafkaSpec, RunSpec, Target};
+use s3mq_clock::Anchor;
 
 /// How long `clean` watches a topic. If the topic grows in this time, a bench is still using it.
 const IDLE_TIME: Duration = Duration::from_secs(2);
@@ -31,10 +33,10 @@ impl Cluster {
         ));
 
         topics.check_deletion("give --kafka-topic").await?;
+        let spec = RunSpec::on(Target::Kafka(KafkaSpec::default()));
+        let consumer = ConsumerSettings::new(spec, Anchor::now(), 0);
         let trial = signals::stop_token()?
-            .run_until_cancelled(
-                topics.write_and_read(&[ReceiverSettings::default()], TrialStream::Empty),
-            )
+            .run_until_cancelled(topics.write_and_read(&[consumer], TrialStream::Empty))
             .await
             .unwrap_or_else(|| Err(interrupted()));
         let deletion = topics.delete_unused().await;

@@ -11,8 +11,8 @@ use rdkafka::{ClientContext, Message};
 
 use super::client::{code_of, lock};
 use super::limits::StatsWatcher;
-use crate::measure::Latencies;
-use crate::model::events::StoreStalls;
+use crate::base::measure::Latencies;
+use crate::results::events::StoreStalls;
 use s3mq_clock::monotonic_ns;
 
 /// The cumulative results of the delivery reports from all of a producer's clients.

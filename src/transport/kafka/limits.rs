@@ -13,7 +13,8 @@ use serde::Deserialize;
 
 use super::client::lock;
 use super::settings::Settings;
-use crate::model::kafka::{JAVA_BATCH_SIZE, KafkaLimits};
+use crate::results::kafka_limits::KafkaLimits;
+use crate::spec::kafka::JAVA_BATCH_SIZE;
 
 /// Queueing in the client is reported only if it exceeds this fraction of the sum of `linger.ms`
 /// and the round-trip time.

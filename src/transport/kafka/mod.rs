@@ -4,6 +4,7 @@
 //! pair of producer and partition.
 
 mod admin;
+mod backlog_streams;
 mod client;
 mod commands;
 mod delivery;
@@ -32,15 +33,14 @@ use rdkafka::admin::ResourceSpecifier;
 use tokio_util::sync::CancellationToken;
 
 use super::{ReceiverOf, Report, Topic, Transport};
-use crate::exit::{Failure, interrupted};
-use crate::model::config::Cleanup;
-use crate::model::events::Event;
-use crate::model::info::RunInfo;
-use crate::model::kafka::{KafkaArgs, KafkaInfo, Property, looks_like_property_name};
-use crate::model::result::PayloadFile;
-use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::terminal::console::eprint_warning;
-use s3mq_clock::Anchor;
+use crate::base::exit::{Failure, interrupted};
+use crate::console::terminal::eprint_warning;
+use crate::results::events::Event;
+use crate::spec::PayloadFile;
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::{KafkaArgs, KafkaInfo, Property, looks_like_property_name};
+use crate::spec::options::Cleanup;
+use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 
 use admin::Admin;
 use names::Address;
@@ -106,9 +106,9 @@ impl Cluster {
         info: &RunInfo,
         cleanup: Cleanup,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
-        let run = &info.settings;
-        let members = if run.has_subscription() {
-            run.consumers
+        let spec = &info.spec;
+        let members = if spec.has_subscription() {
+            spec.workload.consumers
         } else {
             0
         };
@@ -120,8 +120,18 @@ impl Cluster {
         }
 
         if let Some(setting) = &topics.compression {
-            let records = info.content.payload_file.as_ref().map(PayloadFile::stats);
-            if let Some(warning) = info.content.message.compression_warning(setting, records) {
+            let records = info
+                .spec
+                .workload
+                .payload_file
+                .as_ref()
+                .map(PayloadFile::stats);
+            if let Some(warning) = info
+                .spec
+                .workload
+                .message
+                .compression_warning(setting, records)
+            {
                 eprint_warning(&warning);
             }
         }
@@ -181,7 +191,11 @@ impl Topic for KafkaTopic {
             .await;
         if producer.records.is_none()
             && let Some(setting) = self.settings.compression(&configuration)
-            && let Some(warning) = producer.message.compression_warning(&setting, None)
+            && let Some(warning) = producer
+                .spec
+                .workload
+                .message
+                .compression_warning(&setting, None)
         {
             eprint_warning(&warning);
         }
@@ -195,13 +209,12 @@ impl Topic for KafkaTopic {
 
     async fn receiver(
         &self,
-        consumer: &ReceiverSettings,
-        anchor: &Anchor,
+        consumer: &ConsumerSettings,
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         let opened = stop
-            .run_until_cancelled(TopicReceiver::open(self, consumer, anchor))
+            .run_until_cancelled(TopicReceiver::open(self, consumer))
             .await;
         let receiver = opened.ok_or_else(interrupted)??;
         report(Event::Ready);

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 pub(super) const PREFIX: &str = "s3mq-bench-";
 

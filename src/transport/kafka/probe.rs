@@ -18,7 +18,7 @@ use super::client::{
 };
 use super::names::PREFIX;
 use super::settings::Settings;
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 /// How long to wait for a stopped broker to disappear from the cluster's metadata. With Kafka's
 /// defaults, that takes 9 s.

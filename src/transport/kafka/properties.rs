@@ -12,9 +12,9 @@ use rdkafka::types::RDKafkaConfRes;
 
 use super::login::parse_jaas;
 use super::settings::BOOTSTRAP;
-use crate::exit::Failure;
-use crate::input;
-use crate::model::kafka::{Property, is_secret, looks_like_property_name, trim_invisible};
+use crate::base::exit::Failure;
+use crate::base::input;
+use crate::spec::kafka::{Property, is_secret, looks_like_property_name, trim_invisible};
 
 /// A property, under librdkafka's name.
 pub(super) struct Entry {
@@ -201,7 +201,7 @@ fn canonical(key: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::super::settings::Settings;
-    use crate::model::kafka::KafkaArgs;
+    use crate::spec::kafka::KafkaArgs;
 
     const HEAD: &str = "# Required\nbootstrap.servers=unused\\:9092\nsecurity.protocol=SASL_SSL\n";
     const PLAIN: &str = "sasl.mechanism=PLAIN\n\

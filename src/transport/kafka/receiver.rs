@@ -19,6 +19,7 @@ use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::backlog_streams::BacklogStreams;
 use super::client::{ATTEMPT_TIMEOUT, Client, RETRY_PAUSE, blocking, cannot, code_of, is_refusal};
 use super::fetchers::{Fetcher, Fetchers};
 use super::limits::{StatsWatcher, config_with_statistics};
@@ -26,16 +27,17 @@ use super::names::Address;
 use super::partitions::readers;
 use super::probe::{Offsets, Probe, query_offsets};
 use super::progress::{Partitions, Progress, from_list, to_list};
-use super::record::{Kind, Records};
+use super::record::{Kind, Records, WriterId};
 use super::settings::Settings;
 use super::{KafkaTopic, ReceiveError};
-use crate::exit::Failure;
-use crate::measure::Follows;
-use crate::metrics;
-use crate::model::events::{Activity, Ended, SubscriptionSummary};
-use crate::model::kafka::KafkaLimits;
-use crate::model::settings::ReceiverSettings;
-use crate::terminal::console::eprint_warning;
+use crate::base::exit::Failure;
+use crate::base::measure::Follows;
+use crate::console::metrics;
+use crate::console::terminal::eprint_warning;
+use crate::results::events::{Activity, Ended, SubscriptionSummary};
+use crate::results::kafka_limits::KafkaLimits;
+use crate::spec::settings::ConsumerSettings;
+use crate::transport::receiver::say_skipped;
 use crate::transport::{Closed, EndOfStream, Health, Lost, Received, Receiver, Seen, Until};
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
@@ -58,6 +60,8 @@ pub(super) struct TopicReceiver {
     group_progress: Partitions,
     reading: ReadState,
     fetched: VecDeque<Records>,
+    /// The producers that are left out.
+    skipped: BTreeSet<WriterId>,
     has_joined: bool,
     /// Whether all streams have ended in the partitions that this consumer is assigned.
     has_finished_own_partitions: bool,
@@ -110,8 +114,7 @@ enum Change {
 impl TopicReceiver {
     pub(super) async fn open(
         topic: &KafkaTopic,
-        options: &ReceiverSettings,
-        anchor: &Anchor,
+        options: &ConsumerSettings,
     ) -> Result<Self, Failure> {
         let began = Instant::now();
         let KafkaTopic { settings, address } = topic;
@@ -157,7 +160,7 @@ impl TopicReceiver {
             pending_change: None,
             clients,
             address: address.clone(),
-            anchor: anchor.clone(),
+            anchor: options.anchor.clone(),
             follows,
             group_progress: starts.clone(),
             starts,
@@ -167,6 +170,7 @@ impl TopicReceiver {
                 stats,
             },
             fetched: VecDeque::new(),
+            skipped: BTreeSet::new(),
             has_joined: false,
             has_finished_own_partitions: false,
             expects_messages: Arc::default(),
@@ -182,6 +186,11 @@ impl TopicReceiver {
             ));
         };
         joined.map_err(|error| receiver.failure(&error))?;
+        if options.skips_ended_streams && receiver.reading.has_backlog() {
+            let skipped = timeout(options.wait_timeout, receiver.skip_ended_streams()).await;
+            let skipped = skipped.unwrap_or(Err(KafkaError::Global(Code::OperationTimedOut)));
+            skipped.map_err(|error| receiver.failure(&error))?;
+        }
 
         let expects_messages = receiver.expects_messages.clone();
         metrics::watch_transport(move || expects_messages.load(Relaxed));
@@ -205,6 +214,46 @@ impl TopicReceiver {
             self.step().await?;
         }
         Ok(())
+    }
+
+    /// Reads the backlog to find the producers that have ended. Then starts again, at the first
+    /// record of any other producer.
+    async fn skip_ended_streams(&mut self) -> KafkaResult<()> {
+        let earlier = self.scan_backlog().await?;
+        let ended = earlier.ended();
+        say_skipped(ended.len(), ended.values().sum());
+        self.skipped = ended.into_keys().collect();
+
+        for (&partition, &end) in &self.reading.backlog_ends {
+            let first = earlier.first_offset(partition, &self.skipped);
+            self.starts
+                .insert(partition, Progress::at(first.unwrap_or(end)));
+        }
+        self.clients.unassign()?;
+        self.apply(Change::Assigned(self.starts.clone()))?;
+        Ok(())
+    }
+
+    async fn scan_backlog(&mut self) -> KafkaResult<BacklogStreams> {
+        let mut earlier = BacklogStreams::default();
+        while self.reading.has_backlog() {
+            let fetch = self.clients.fetch(self.address.run, &mut self.fetched);
+            match timeout(RETRY_PAUSE, fetch).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => self.ignore_if_transient(error)?,
+                Err(_) => self.skip_transaction_markers(),
+            }
+            for records in self.fetched.drain(..) {
+                if let Some(progress) = self.reading.assigned.get_mut(&records.partition)
+                    && let Some(&end) = self.reading.backlog_ends.get(&records.partition)
+                    && progress.offset < end
+                {
+                    earlier.add(&records, progress.offset);
+                    progress.offset = records.last_offset + 1;
+                }
+            }
+        }
+        Ok(earlier)
     }
 
     fn is_member(&self) -> bool {
@@ -261,7 +310,8 @@ impl TopicReceiver {
     }
 
     /// Converts fetched records to what the consumer receives. Returns `None` for a marker that
-    /// begins a stream, for records of other programs, and for a partition that isn't assigned.
+    /// begins a stream, for records of other programs and of skipped producers, and for a
+    /// partition that isn't assigned.
     fn deliver(&mut self, records: Records) -> Option<Received<Records>> {
         let progress = self.reading.assigned.get_mut(&records.partition)?;
         let Some(header) = records.header else {
@@ -269,6 +319,10 @@ impl TopicReceiver {
             return None;
         };
 
+        if self.skipped.contains(&header.writer) {
+            progress.offset = records.last_offset + 1;
+            return None;
+        }
         let stream = header.writer.stream(records.partition);
         if let Some(numbers) = progress.skip_to(header) {
             self.missed_messages = self
@@ -457,7 +511,7 @@ impl TopicReceiver {
 }
 
 /// Whether a consumer starts at the beginning or at the end of its partitions.
-fn start_offset(options: &ReceiverSettings, address: &Address) -> Result<Offset, Failure> {
+fn start_offset(options: &ConsumerSettings, address: &Address) -> Result<Offset, Failure> {
     match options.start {
         // A bench starts its consumers before its producers, so all existing records are from other
         // runs and can be skipped.

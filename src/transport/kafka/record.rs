@@ -19,7 +19,7 @@ use rdkafka::message::BorrowedMessage;
 use uuid::Uuid;
 
 use super::native;
-use crate::model::events::ProducerEpoch;
+use crate::results::events::ProducerEpoch;
 use crate::transport::{Batch, Delivery, Head};
 
 pub(super) const HEADER: &CStr = c"s3mq";

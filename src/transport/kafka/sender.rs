@@ -22,8 +22,8 @@ use super::probe::Probe;
 use super::record::{Kind, RecordHeader, WriterId};
 use super::settings::Settings;
 use super::writer::{Content, Writer};
-use crate::exit::Failure;
-use crate::model::kafka::KafkaLimits;
+use crate::base::exit::Failure;
+use crate::results::kafka_limits::KafkaLimits;
 use crate::transport::{Acknowledged, Appended, Batch, Health, Sender, Sent, Traffic};
 use s3mq_clock::{monotonic_ns, wall_us};
 
@@ -314,7 +314,7 @@ impl Sender for TopicSender {
         let commit_times = std::mem::take(&mut lock(&self.reports.times).latencies);
         Acknowledged {
             commit_times,
-            marks: Vec::new(),
+            ..Acknowledged::default()
         }
     }
 

@@ -9,8 +9,8 @@ use rdkafka::ClientConfig;
 use super::login::check_mechanism;
 use super::numbers;
 use super::properties::{self, Entry};
-use crate::exit::Failure;
-use crate::model::kafka::{
+use crate::base::exit::Failure;
+use crate::spec::kafka::{
     JAVA_BATCH_SIZE, KafkaArgs, LATER_DEFAULTS, LIBRDKAFKA_BATCH_SIZE, STICKY_MS, is_secret,
     trim_invisible,
 };

@@ -18,15 +18,15 @@ use super::native::CreateMode;
 use super::probe::Probe;
 use super::settings::Settings;
 use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender};
-use crate::exit::Failure;
-use crate::model::config::Cleanup;
-use crate::model::info::RunInfo;
-use crate::model::kafka::KafkaInfo;
-use crate::model::run::RunSettings;
-use crate::model::settings::ReceiverSettings;
-use crate::model::units::Rate;
-use crate::terminal::advice::repeating;
-use crate::terminal::console::{eprint_warning, print_verbatim};
+use crate::base::exit::Failure;
+use crate::base::units::Rate;
+use crate::console::advice::repeating;
+use crate::console::terminal::{eprint_warning, print_verbatim};
+use crate::spec::RunSpec;
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::KafkaInfo;
+use crate::spec::options::Cleanup;
+use crate::spec::settings::ConsumerSettings;
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
 
@@ -144,7 +144,7 @@ impl Topics {
     /// Writes a stream to each partition of an unused topic, and lets each consumer read it back.
     pub(super) async fn write_and_read(
         &self,
-        consumers: &[ReceiverSettings],
+        consumers: &[ConsumerSettings],
         stream: TrialStream,
     ) -> Result<(), Failure> {
         let topic = KafkaTopic {
@@ -152,10 +152,9 @@ impl Topics {
             address: self.ensure_topic().await?,
         };
 
-        let anchor = Anchor::now();
         let opening = consumers
             .iter()
-            .map(|consumer| TopicReceiver::open(&topic, consumer, &anchor));
+            .map(|consumer| TopicReceiver::open(&topic, consumer));
         // Wait for all consumers even if one fails, so that none joins a group after it was
         // deleted.
         let opened = join_all(opening).await;
@@ -249,13 +248,17 @@ impl Topics {
 
     async fn delete_topics_and_groups(
         &self,
-        run: &RunSettings,
+        spec: &RunSpec,
         addresses: &[Address],
     ) -> Result<(), Failure> {
         let deleted = self.delete_topics(addresses).await;
         let groups: Vec<_> = addresses
             .iter()
-            .flat_map(|address| run.subscription.names().map(|name| address.group(name)))
+            .flat_map(|address| {
+                spec.subscription_names()
+                    .iter()
+                    .map(|name| address.group(name))
+            })
             .collect();
         for group in groups {
             // A failure here is no reason to end a sweep: a group holds no messages.
@@ -274,8 +277,8 @@ impl Topics {
 
 #[async_trait]
 impl Transport for Topics {
-    async fn check(&self, run: &RunSettings, _: &[Rate]) -> Result<(), Failure> {
-        if self.existing_topic.is_some() && run.tables > 1 {
+    async fn check(&self, spec: &RunSpec, _: &[Rate]) -> Result<(), Failure> {
+        if self.existing_topic.is_some() && spec.workload.tables > 1 {
             return Err(Failure::usage(
                 "--tables needs a topic for each table; leave out either --tables or --kafka-topic",
             ));
@@ -285,25 +288,21 @@ impl Transport for Topics {
 
     async fn rehearse(&self, info: &RunInfo, cleanup: Cleanup) -> Result<(), Failure> {
         // Every group is tried, because each may have permissions of its own.
-        let subscriptions = info.settings.subscription.each();
-        let mut consumers: Vec<_> = subscriptions
-            .map(|subscription| ReceiverSettings {
-                subscription: subscription.settings(Default::default()),
-                ..ReceiverSettings::default()
-            })
-            .collect();
-        if consumers.is_empty() {
-            consumers.push(ReceiverSettings::default());
+        let mut consumers = Vec::new();
+        for group in 0..info.spec.subscription_names().len().max(1) {
+            consumers.push(ConsumerSettings::new(
+                info.spec.clone(),
+                Anchor::now(),
+                group,
+            ));
         }
         let stream = TrialStream::OneMessage {
-            bytes: info.content.message.bytes(),
+            bytes: info.spec.workload.message.bytes(),
         };
         let trial = self.write_and_read(&consumers, stream).await;
 
         let addresses = lock(&self.unused).clone();
-        let deletion = self
-            .delete_topics_and_groups(&info.settings, &addresses)
-            .await;
+        let deletion = self.delete_topics_and_groups(&info.spec, &addresses).await;
         lock(&self.unused).clear();
 
         trial?;
@@ -314,9 +313,9 @@ impl Transport for Topics {
         }
     }
 
-    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure> {
+    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
         let mut names = Vec::new();
-        for _ in 0..run.tables {
+        for _ in 0..spec.workload.tables {
             names.push(self.ensure_topic().await?.to_string());
         }
         let addresses = std::mem::take(&mut *lock(&self.unused));
@@ -324,16 +323,16 @@ impl Transport for Topics {
         Ok(names)
     }
 
-    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure> {
+    async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure> {
         let addresses = lock(&self.addresses_by_rate)
             .get(&rate)
             .cloned()
             .unwrap_or_default();
-        self.delete_topics_and_groups(run, &addresses).await
+        self.delete_topics_and_groups(spec, &addresses).await
     }
 
-    async fn abandon(&self, run: &RunSettings, rate: Rate) {
-        with_short_timeout(self.clean_up(run, rate)).await;
+    async fn abandon(&self, spec: &RunSpec, rate: Rate) {
+        with_short_timeout(self.clean_up(spec, rate)).await;
     }
 
     async fn release(self: Box<Self>) {
@@ -418,7 +417,7 @@ fn durability(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::kafka::KafkaArgs;
+    use crate::spec::kafka::KafkaArgs;
 
     #[test]
     fn durability_needs_a_second_replica_or_fsync() {

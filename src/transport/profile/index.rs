@@ -17,7 +17,7 @@ use std::ops::Range;
 
 use super::sample::{Median, RECORDS_PER_MEDIAN, Sample};
 use super::{OffsetTime, ReadLimit, Source, length, nonempty_partitions};
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 /// The number of short reads for sampling the records that one future-dated record hides from
 /// look-ups. The partitions that the broker can't search share the same number of reads among them.

@@ -15,7 +15,7 @@ mod window;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 use index::Index;
 use peak::Peak;

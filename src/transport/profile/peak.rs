@@ -14,7 +14,7 @@ use super::index::Index;
 use super::sample::Sample;
 use super::window::Window;
 use super::{OffsetTime, length, nonempty_partitions, per_second};
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 /// The budget of look-ups by timestamp, each of which makes the broker read a batch of an old
 /// segment. The peak is located in as many of the largest partitions as the budget allows, and then

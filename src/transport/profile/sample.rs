@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use super::{OffsetTime, ReadLimit, Record, RecordRange, Source, length, nonempty_partitions};
-use crate::input::MAX_MESSAGE_BYTES;
-use crate::model::workload::compression::compression_ratio;
+use crate::base::input::MAX_MESSAGE_BYTES;
+use crate::spec::workload::compression::compression_ratio;
 use s3mq_queue::DataCompression;
 
 const STRETCHES: i64 = 100;

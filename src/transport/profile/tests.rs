@@ -799,9 +799,9 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
             }
         }
 
-        let run = crate::model::tests::info_of(&flags).settings;
+        let run = crate::spec::tests::info_of(&flags).spec;
         assert_eq!(
-            run.check_processes(crate::model::config::MAX_LOCAL_PROCESSES),
+            run.check_processes(crate::spec::options::MAX_LOCAL_PROCESSES),
             Ok(())
         );
         assert!(flags.contains("--lease-seconds 45"), "{flags}");

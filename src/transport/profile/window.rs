@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::index::Index;
 use super::sample::Sample;
 use super::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, length, per_second};
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 /// The maximum length of the window. Older traffic may differ from today's, and costs more requests
 /// to examine.

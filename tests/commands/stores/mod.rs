@@ -29,7 +29,7 @@ const BENCH: &str = "bench --range-start 100 --range-end 100 --range-step 1 --se
 /// The roles, the producer first.
 const ROLES: [&str; 2] = [
     "producer --lake-path queue --rate 1 --messages 1",
-    "consumer --lake-path queue",
+    "consumer --lake-path queue --start earliest",
 ];
 
 fn at(command: S3mq, gateway: &Gateway) -> S3mq {

@@ -117,7 +117,7 @@ fn each_role_works_with_its_policy() {
     writer.may(&format!("{PRODUCER} --group-commit"));
 
     for (user, command) in [
-        (&reader, "consumer"),
+        (&reader, "consumer --start earliest"),
         (
             &subscriber,
             "consumer --subscription one --lease-seconds 60",

@@ -85,7 +85,7 @@ fn wrong_settings_are_refused_by_name() {
 #[tokio::test]
 async fn the_answers_of_a_store_show_whether_it_calls_kms_for_each_object() {
     use object_store::ObjectStoreExt;
-    use s3mq_queue::storage::{self, Config};
+    use s3mq_queue::storage::Config;
 
     for (encryption, bucket_key, calls_kms) in [
         ("aws:kms", false, true),
@@ -99,7 +99,7 @@ async fn the_answers_of_a_store_show_whether_it_calls_kms_for_each_object() {
         );
         let gateway = Gateway::alone(move |_| answer("200 OK", &headers, ""));
         let config = Config::of_server(&gateway.endpoint(), "s3mq", "key", "secret").unwrap();
-        let store = storage::Store::connect(config).await.unwrap();
+        let store = crate::support::common::connect(config).await;
         store
             .objects()
             .put(&"key".into(), "x".into())

@@ -10,7 +10,7 @@ use crate::support::common::streams::*;
 use crate::support::common::{TestStore, fresh_path};
 use crate::support::tables::s3mq_on;
 use rustix::process::{Pid, Signal, kill_process};
-use s3mq_queue::{Consumer, ConsumerOptions, Received};
+use s3mq_queue::command::Received;
 use s3mq_server::{Config, Faults, Server};
 
 fn s3mq(store: &TestStore, arguments: &[&str]) -> Command {
@@ -137,7 +137,13 @@ async fn python_and_a_consumer_read_the_records_of_a_file(store: &TestStore) {
         // Messages that say themselves when they were due may follow.
         stdout(run(&mut s3mq(store, &produce)), 0);
 
-        let consume = ["consumer", "--lake-path", &path, "--producers", "2"];
+        let consume = [
+            "consumer",
+            "--start=earliest",
+            "--lake-path",
+            &path,
+            "--producers=2",
+        ];
         let event = last_event(&stdout(run(&mut s3mq(store, &consume)), 0));
         assert_eq!(event["received"], 1_000, "{event}");
         assert_eq!(event["unreadable"], 0, "{event}");
@@ -321,7 +327,13 @@ async fn a_table_that_python_optimizes_is_delivered_once(store: &TestStore) {
 
     let out = run(&mut s3mq(
         store,
-        &["consumer", "--lake-path", &path, "--producers", "2"],
+        &[
+            "consumer",
+            "--start=earliest",
+            "--lake-path",
+            &path,
+            "--producers=2",
+        ],
     ));
     let event = last_event(&stdout(out, 0));
     assert_eq!(event["received"], 300);
@@ -332,15 +344,9 @@ async fn a_table_that_is_compacted_and_vacuumed_while_read_is_delivered_once_or_
 ) {
     let lake = lake(store, "vacuumed");
     let first = send_each(&lake, 6).await;
-    let mut slow = Consumer::open(
-        &lake,
-        ConsumerOptions {
-            max_inflight_messages: 10,
-            ..options()
-        },
-    )
-    .await
-    .unwrap();
+    let mut one_batch = options();
+    one_batch.max_inflight_messages = 10;
+    let mut slow = lake.consumer_with(one_batch).await.unwrap();
     // While this batch is held, no other file is fetched.
     let Received::Batch(held) = next(&mut slow).await.unwrap() else {
         panic!("a batch")
@@ -380,7 +386,8 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
         "--producers",
         "2",
     ];
-    let event = last_event(&stdout(run(&mut s3mq(store, &arguments)), 0));
+    let from_the_start = run(s3mq(store, &arguments).args(["--start", "earliest"]));
+    let event = last_event(&stdout(from_the_start, 0));
     assert_eq!(event["received"].as_u64(), Some(80), "{event}");
     assert_eq!(event["lost_files"].as_u64(), Some(0), "{event}");
     let subscribed = [
@@ -630,7 +637,7 @@ async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore
     );
 
     append_one_by_one(&mut producer, &mut told, 2).await;
-    producer.finish().await.unwrap();
+    producer.close().await.unwrap();
     send(&lake, 1, 1).await;
     let path = prefix(&lake);
     let arguments = ["maintain", "--lake-path", &path, "--retention", "1h"];

@@ -16,7 +16,9 @@ use parquet::arrow::ArrowWriter;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, TestRng, TestRunner};
-use s3mq_queue::{Batch, Lake, QueueError, empty_directory, mark_directory, refuse_foreign};
+use s3mq_queue::Queue;
+use s3mq_queue::command::Batch;
+use s3mq_queue::command::Problem;
 use uuid::Uuid;
 
 on_every_store!(
@@ -61,8 +63,8 @@ async fn left_by_a_bench(store: &TestStore, prefix: &str) -> BTreeMap<String, Op
     left
 }
 
-fn lake(store: &TestStore, prefix: &str) -> Lake {
-    Lake::new(&store.store, prefix.parse().unwrap()).unwrap()
+fn lake(store: &TestStore, prefix: &str) -> Queue {
+    Queue::at(&store.store, prefix.parse().unwrap()).unwrap()
 }
 
 /// Creates another writer's table with s3mq's columns and one data file, and returns its keys.
@@ -150,7 +152,7 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
         .append(Batch::from_iter([test_message]))
         .await
         .unwrap();
-    producer.finish().await.unwrap();
+    producer.close().await.unwrap();
 
     run(bench(store, &prefix, "200"), 0);
     assert_eq!(left_by_a_bench(store, &prefix).await, BTreeMap::new());
@@ -162,7 +164,7 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
     send(&place, 0, 3).await;
     // A deletion writes its marker first and removes it last, so the deletion may have stopped at
     // any key.
-    mark_directory(&place).await.unwrap();
+    place.mark_directory().await.unwrap();
     let keys: Vec<_> = objects(store, &prefix)
         .await
         .into_keys()
@@ -177,15 +179,15 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
             .unwrap();
     }
 
-    assert_eq!(empty_directory(&place).await.unwrap(), None);
+    assert_eq!(place.empty_directory().await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
 
     // The same holds for a directory that was no table.
-    mark_directory(&place).await.unwrap();
+    place.mark_directory().await.unwrap();
     let index_key = format!("{prefix}/_s3mq/index/00000000000000000000");
     put_all(store, [index_key]).await;
 
-    assert_eq!(empty_directory(&place).await.unwrap(), None);
+    assert_eq!(place.empty_directory().await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
 }
 
@@ -194,7 +196,7 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
 async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
     let prefix = fresh_path("marker");
     let place = lake(store, &prefix);
-    mark_directory(&place).await.unwrap();
+    place.mark_directory().await.unwrap();
     foreign_table(store, &prefix).await;
     let checkpoint = format!("checkpoint --at-version 1 --append-to-existing --lake-path {prefix}");
     run(s3mq_on(store, &checkpoint), 0);
@@ -205,10 +207,8 @@ async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
         .await
         .unwrap();
     let before = objects(store, &prefix).await;
-    assert!(matches!(
-        empty_directory(&place).await,
-        Err(QueueError::Foreign { .. })
-    ));
+    let refused = place.empty_directory().await.unwrap_err();
+    assert_eq!(refused.problem(), Problem::ForeignObjects);
     assert_eq!(objects(store, &prefix).await, before);
 }
 
@@ -483,10 +483,13 @@ async fn nothing_foreign_is_emptied_whatever_lies_together(store: &TestStore) {
         let prefix = fresh_path("random");
         let foreign = lay_out(store, &prefix, &sample).await;
 
-        let outcome = refuse_foreign(&lake(store, &prefix), &[]).await;
+        let outcome = lake(store, &prefix).refuse_foreign(&[]).await;
         match (outcome, foreign.first()) {
             (Ok(()), None) => {}
-            (Err(QueueError::Foreign { foreign: found, .. }), Some(first)) => {
+            (Err(error), Some(first)) if error.problem() == Problem::ForeignObjects => {
+                let (_, found) = lake(store, &prefix).find_owned(true).await.unwrap();
+                let found = found.unwrap();
+                assert!(error.to_string().contains(&found.to_string()), "{error}");
                 assert_eq!(&found.first, first, "{sample:?}");
                 assert_eq!(found.count, foreign.len() as u64, "{sample:?}");
             }
@@ -494,8 +497,12 @@ async fn nothing_foreign_is_emptied_whatever_lies_together(store: &TestStore) {
         }
 
         for directory in ["500", "1000", "500/sub"] {
-            match empty_directory(&lake(store, &format!("{prefix}/{directory}"))).await {
-                Ok(_) | Err(QueueError::Foreign { .. }) => {}
+            match lake(store, &format!("{prefix}/{directory}"))
+                .empty_directory()
+                .await
+            {
+                Ok(_) => {}
+                Err(error) if error.problem() == Problem::ForeignObjects => {}
                 Err(error) => panic!("{error} {sample:?}"),
             }
         }

@@ -7,7 +7,7 @@ use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
-use s3mq_queue::{Consumer, Lake, QueueError};
+use s3mq_queue::{ErrorKind, Queue};
 
 use crate::snapshot_of_every_store;
 use crate::support::common::TestStore;
@@ -26,11 +26,12 @@ on_every_store!(
     absurd_counts_and_paths_are_not_repeated,
 );
 
-fn consumer(store: &TestStore, lake: &Lake, arguments: &str) -> Finished {
+fn consumer(store: &TestStore, lake: &Queue, arguments: &str) -> Finished {
     s3mq_on(
         store,
         &format!("consumer --lake-path {} {arguments}", prefix(lake)),
     )
+    .env("S3MQ_START", "earliest")
     .run()
 }
 
@@ -58,7 +59,7 @@ async fn a_column_that_was_added_later_is_null_in_older_files(store: &TestStore)
         put_file(store, &lake, "new.parquet", plain(&messages(3))).await;
         put(store, &entry(&lake, 3), &add("new.parquet", 3)).await;
 
-        let mut reader = Consumer::open(&lake, options()).await.unwrap();
+        let mut reader = lake.consumer_with(options()).await.unwrap();
         assert_eq!(batch(&mut reader).await, (Vec::new(), 50));
         assert_eq!(batch(&mut reader).await, (messages(3), 0));
 
@@ -123,12 +124,9 @@ async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
         let lake = foreign(store, "elsewhere", &FIELDS).await;
         put(store, &entry(&lake, 1), &add(path, 7)).await;
 
-        let mut reader = Consumer::open(&lake, options()).await.unwrap();
+        let mut reader = lake.consumer_with(options()).await.unwrap();
         let error = error_of(&mut reader).await;
-        assert!(
-            matches!(error, QueueError::Unsupported { .. }),
-            "{path}: {error:?}"
-        );
+        assert_eq!(error.kind(), ErrorKind::Unsupported, "{path}: {error:?}");
         assert!(error.to_string().contains(path), "{error}");
 
         let refused = consumer(store, &lake, "");
@@ -173,7 +171,7 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
     ];
     put(store, &entry(&lake, 1), &adds.join("\n")).await;
 
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    let mut consumer = lake.consumer_with(options()).await.unwrap();
     let unknown = ": an unknown number of messages";
     for (rows, ending) in [(None, unknown), (None, unknown), (Some(7), ": 7 messages")] {
         let lost = lost(&mut consumer).await;

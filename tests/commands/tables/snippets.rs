@@ -1,6 +1,7 @@
 //! The snippets of `docs/rows.md`. `scripts/trials/spark.py` runs those for Spark.
 
-use s3mq_queue::{Consumer, ConsumerOptions, Lake, Received, Start, make_checkpoint};
+use s3mq_queue::Queue;
+use s3mq_queue::command::{Received, Start};
 
 use crate::support::common::TestStore;
 use crate::support::common::python::run_python;
@@ -14,7 +15,7 @@ on_every_store!(
 );
 
 /// The first snippet below a heading, for this table.
-pub(crate) fn snippet(heading: &str, store: &TestStore, lake: &Lake) -> String {
+pub(crate) fn snippet(heading: &str, store: &TestStore, lake: &Queue) -> String {
     let section = include_str!("../../../docs/rows.md")
         .split_once(&format!("## {heading}\n"))
         .unwrap()
@@ -30,7 +31,7 @@ pub(crate) fn snippet(heading: &str, store: &TestStore, lake: &Lake) -> String {
 }
 
 /// Code of the manual, with this table and its store in place of the example's.
-pub(crate) fn for_table(code: &str, store: &TestStore, lake: &Lake) -> String {
+pub(crate) fn for_table(code: &str, store: &TestStore, lake: &Queue) -> String {
     let variable = |name| {
         store
             .environment()
@@ -39,7 +40,7 @@ pub(crate) fn for_table(code: &str, store: &TestStore, lake: &Lake) -> String {
             .unwrap()
             .1
     };
-    code.replace("s3://my-bucket/orders", &lake.describe())
+    code.replace("s3://my-bucket/orders", &lake.url())
         .replace(
             "localhost:9000",
             variable("MINIO_S3_ENDPOINT").trim_start_matches("http://"),
@@ -49,13 +50,10 @@ pub(crate) fn for_table(code: &str, store: &TestStore, lake: &Lake) -> String {
 }
 
 /// A queue with a checkpoint, and its messages as lines.
-async fn queue(store: &TestStore) -> (Lake, String) {
+async fn queue(store: &TestStore) -> (Queue, String) {
     let lake = lake(store, "snippet");
     send_each(&lake, 2).await;
-    make_checkpoint(&lake, 1, Default::default())
-        .await
-        .1
-        .unwrap();
+    lake.make_checkpoint(1, Default::default()).await.1.unwrap();
     (
         lake,
         (0..20)
@@ -73,15 +71,9 @@ fn sorted(lines: &str) -> String {
 
 async fn python_appends_and_reads(store: &TestStore) {
     let (lake, sent) = queue(store).await;
-    let mut consumer = Consumer::open(
-        &lake,
-        ConsumerOptions {
-            start: Start::Latest,
-            ..options()
-        },
-    )
-    .await
-    .unwrap();
+    let mut from_latest = options();
+    from_latest.start = Start::Latest;
+    let mut consumer = lake.consumer_with(from_latest).await.unwrap();
     assert_eq!(
         sorted(&run_python(store, "", &snippet("Python", store, &lake))),
         sent + "hello\n"

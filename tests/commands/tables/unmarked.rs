@@ -1,6 +1,7 @@
 //! What a bench does with a table that lacks its mark, as those of releases before 0.1.5 do.
 
-use s3mq_queue::{Batch, Lake};
+use s3mq_queue::Queue;
+use s3mq_queue::command::Batch;
 
 use crate::support::common::TestStore;
 use crate::support::common::streams::{data_files, producer};
@@ -34,7 +35,7 @@ async fn a_bench_empties_it_only_if_each_message_is_a_test_message() {
 
     for case in cases {
         let store = TestStore::embedded().await;
-        let lake = Lake::new(
+        let lake = Queue::at(
             &store.store.clone().with_hedging(false),
             "runs/100".parse().unwrap(),
         )
@@ -44,7 +45,7 @@ async fn a_bench_empties_it_only_if_each_message_is_a_test_message() {
             .append(Batch::from_iter([&*now, case.last_message]))
             .await
             .unwrap();
-        producer.finish().await.unwrap();
+        producer.close().await.unwrap();
 
         let bench = s3mq_on(
             &store,

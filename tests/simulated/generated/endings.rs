@@ -153,7 +153,7 @@ impl Experiment {
 
     fn judge(&self, command: &Finished) {
         command.exits(self.ending.exit_code());
-        let is_kept = command.path("out/7.json").exists();
+        let is_kept = command.files().iter().any(|name| name.ends_with("/7.json"));
         command.check(is_kept == self.has_earlier_results, "the earlier result");
 
         let report = command.then("report out");
@@ -161,10 +161,7 @@ impl Experiment {
             report.check(report.marked_headline() == Some(headline), command);
         }
         let Some(headline) = report.marked_headline() else {
-            report.check(
-                self.ending.is_early() && !self.has_earlier_results,
-                "no answer",
-            );
+            report.check(self.ending.is_early(), "no answer");
             report.exits(2).complains(&["has no results, since"]);
             return;
         };
@@ -190,7 +187,7 @@ impl Experiment {
         for file in ["report.html", "report.md", "report.svg"] {
             let report = command.then(&format!("report out -o {file}"));
             let text = report.exits(0).read(file);
-            let is_marked = text.contains("Partial,") || text.contains("outdated,");
+            let is_marked = text.contains("Partial,");
             report.check(is_marked == self.ending.is_early(), file);
         }
     }

@@ -95,7 +95,7 @@ impl Player<'_> {
         let files = self.results.join(index.to_string());
         let files = files.display();
         let command = format!(
-            "consumer --lake-path {TABLE} --commit-interval {}s --producers {} {} {} \
+            "consumer --start earliest --lake-path {TABLE} --commit-interval {}s --producers {} {} {} \
              --warmup-seconds {} --output-path {files}.csv --raw-output-path {files}.raw.csv",
             workload.interval,
             workload.producers,

@@ -94,3 +94,27 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
 
     broker.has_only(&[]);
 }
+
+#[test]
+#[ignore = "needs Kafka"]
+fn a_second_trial_measures_only_its_own_messages() {
+    let broker = Broker::take();
+    let topic = broker.create_topic("trial", 3);
+    let produce = |messages: u64| {
+        let producer = format!("producer --kafka-topic {topic} --rate 1000 --messages {messages}");
+        kafka(&producer).run().exits(0);
+    };
+    produce(200);
+
+    let mut consumer = kafka(&format!("consumer --kafka-topic {topic}")).spawn();
+    consumer.wait_for_event("ready", |_| true);
+    produce(300);
+
+    let finished = consumer.finish();
+    assert_eq!(
+        account(&finished.exits(0).event("consumed")),
+        [300, 0, 0, 0]
+    );
+    let note = "skipping 200 messages of a producer that had ended";
+    finished.check(finished.stderr.contains(note), note);
+}

@@ -74,7 +74,7 @@ fn the_transactions_and_settings_of_a_topics_owner_stop_no_run() {
         1,
         &[("max.message.bytes", "65536"), ("compression.type", "zstd")],
     );
-    let in_bursts = "--rate 1000 --message-size 200 --arrival burst";
+    let in_bursts = "--rate 1000 --message-size 200 --payload text --arrival burst";
     kafka(&format!(
         "producer --kafka-topic {topic} {in_bursts} --messages 1000"
     ))

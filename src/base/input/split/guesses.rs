@@ -1,7 +1,7 @@
 //! Guesses, record by record, whether the input has another format than the one that was given.
 
-use crate::input::csv;
-use crate::input::line_shapes::{
+use crate::base::input::cut_rows;
+use crate::base::input::line_shapes::{
     LineDoubt, begins_longer_record, document_problem, first_line_doubt, may_be_cut_object,
 };
 
@@ -37,7 +37,7 @@ impl Guesses {
             return Ok(doubt);
         }
         if let Some(delimiter) = self.header_delimiter
-            && csv::ends_within_quotes(line, delimiter)
+            && cut_rows::ends_within_quotes(line, delimiter)
         {
             return Ok(Some(LineDoubt::CutRow));
         }
@@ -71,7 +71,7 @@ impl Guesses {
 
         self.is_recognized = !record.starts_with(b"//");
         if !self.has_keys {
-            self.header_delimiter = csv::delimiter_of_header(record);
+            self.header_delimiter = cut_rows::delimiter_of_header(record);
         }
         Ok(None)
     }
@@ -87,28 +87,9 @@ impl Guesses {
                  message; write one record a line"
             );
         }
-        if self.is_first_cut_row(line) {
+        if !self.has_warned_of_cut_row && cut_rows::seems_cut(line) {
+            self.has_warned_of_cut_row = true;
             tracing::warn!("line {number} {}", LineDoubt::CutRow);
         }
-    }
-
-    /// Warns of the first row that seems to be cut, because it is in another dialect of CSV.
-    pub(super) fn warn_of_row(&mut self, row: &[u8], number: u64) {
-        if self.is_first_cut_row(row) {
-            tracing::warn!(
-                "line {number} seems to end within a quoted field, so its row may be cut; use the \
-                 quotes of RFC 4180, one delimiter without a space after it, and no line above \
-                 the header"
-            );
-        }
-    }
-
-    #[inline]
-    fn is_first_cut_row(&mut self, record: &[u8]) -> bool {
-        if self.has_warned_of_cut_row || !csv::seems_cut(record) {
-            return false;
-        }
-        self.has_warned_of_cut_row = true;
-        true
     }
 }

@@ -20,35 +20,16 @@ use super::line_shapes::LineDoubt;
     Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum PayloadFormat {
+pub(crate) enum PayloadFormat {
     /// One record per line, without its LF or CRLF; blank lines are skipped
     #[default]
     Lines,
-    /// Binary records, each preceded by its length in four bytes, big-endian
-    #[value(alias = "length_prefixed")]
-    LengthPrefixed,
-}
-
-/// How the records of `send` are delimited. [`PayloadFormat`] is released, and can't gain `Csv`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum RecordFormat {
-    /// One record per line, without its LF or CRLF; blank lines are skipped
-    Lines,
     /// One record per row of CSV, with commas, semicolons or tabs; a quoted field may have line
-    /// breaks, and the header is a record too
+    /// breaks. `send` sends the header too, and a payload file leaves it out
     Csv,
     /// Binary records, each preceded by its length in four bytes, big-endian
     #[value(alias = "length_prefixed")]
     LengthPrefixed,
-}
-
-impl From<PayloadFormat> for RecordFormat {
-    fn from(format: PayloadFormat) -> Self {
-        match format {
-            PayloadFormat::Lines => Self::Lines,
-            PayloadFormat::LengthPrefixed => Self::LengthPrefixed,
-        }
-    }
 }
 
 const LENGTH_BYTES: usize = size_of::<u32>();
@@ -64,8 +45,10 @@ enum FollowedBy {
 /// Splits a stream that arrives in chunks of any size. It buffers at most one chunk and one record.
 #[derive(Debug)]
 pub(crate) struct Splitter {
-    format: RecordFormat,
+    format: PayloadFormat,
     max_bytes: usize,
+    /// The word for a record in error messages.
+    noun: &'static str,
     /// The beginning of a record whose end hasn't come yet.
     pending: Vec<u8>,
     /// The number of records that have been split off so far.
@@ -81,10 +64,14 @@ pub(crate) struct Splitter {
 
 impl Splitter {
     /// A splitter for records of at most `max_bytes`.
-    pub(crate) fn new(format: impl Into<RecordFormat>, max_bytes: usize) -> Self {
+    pub(crate) fn new(format: PayloadFormat, max_bytes: usize) -> Self {
         Self {
-            format: format.into(),
+            format,
             max_bytes,
+            noun: match format {
+                PayloadFormat::Lines | PayloadFormat::Csv => "line",
+                PayloadFormat::LengthPrefixed => "record",
+            },
             pending: Vec::new(),
             records: 0,
             blank_lines: 0,
@@ -113,7 +100,7 @@ impl Splitter {
 
     /// Describes the position of the latest chunk's record with this index, such as "line 7".
     pub(crate) fn place(&self, index: usize) -> String {
-        format!("{} {}", self.record_noun(), self.number(index))
+        format!("{} {}", self.noun, self.number(index))
     }
 
     /// The line or record number that [`Self::place`] shows. It counts from 1, and includes blank
@@ -122,12 +109,10 @@ impl Splitter {
         self.recent_numbers[index]
     }
 
-    /// The word for a record of this format in error messages.
-    fn record_noun(&self) -> &'static str {
-        match self.format {
-            RecordFormat::Lines | RecordFormat::Csv => "line",
-            RecordFormat::LengthPrefixed => "record",
-        }
+    /// Declares that the lines were made from a file's records, so that errors don't call them
+    /// lines.
+    pub(crate) fn count_records_instead_of_lines(&mut self) {
+        self.noun = "record";
     }
 
     /// Accepts a first line that looks like a truncated JSON object. By default, such input is
@@ -191,9 +176,9 @@ impl Splitter {
             return Some(0);
         }
         match self.format {
-            RecordFormat::Lines => Some(memchr(b'\n', chunk)? + 1),
-            RecordFormat::Csv => Some(self.rows.pending.find_end(chunk)? + 1),
-            RecordFormat::LengthPrefixed => {
+            PayloadFormat::Lines => Some(memchr(b'\n', chunk)? + 1),
+            PayloadFormat::Csv => Some(self.rows.pending.find_end(chunk)? + 1),
+            PayloadFormat::LengthPrefixed => {
                 let record = self.pending.iter().chain(chunk);
                 let prefix: Vec<u8> = record.copied().take(LENGTH_BYTES).collect();
                 let length = u32::from_be_bytes(prefix.try_into().ok()?) as usize;
@@ -212,9 +197,9 @@ impl Splitter {
         take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
     ) -> io::Result<usize> {
         let result = match self.format {
-            RecordFormat::Lines => self.take_lines(buffer, followed_by, take),
-            RecordFormat::Csv => self.take_rows(buffer, followed_by, take),
-            RecordFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
+            PayloadFormat::Lines => self.take_lines(buffer, followed_by, take),
+            PayloadFormat::Csv => self.take_rows(buffer, followed_by, take),
+            PayloadFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
         };
         result.map_err(|problem| self.error_in_next_record(&problem))
     }
@@ -222,7 +207,7 @@ impl Splitter {
     /// Completes `problem` to a sentence about the first record that hasn't been split off.
     fn error_in_next_record(&self, problem: &str) -> io::Error {
         let number = self.next_number;
-        invalid(format!("{} {number} {problem}", self.record_noun()))
+        invalid(format!("{} {number} {problem}", self.noun))
     }
 
     /// Counts a record of one line that was split off.
@@ -241,13 +226,13 @@ impl Splitter {
     /// Refuses the beginning of a record if it shows that the record is too long.
     fn check_unfinished(&mut self, beginning: &[u8]) -> Result<(), String> {
         match self.format {
-            RecordFormat::Lines => self.check_line_length(without_line_ending(beginning))?,
-            RecordFormat::Csv => {
+            PayloadFormat::Lines => self.check_line_length(without_line_ending(beginning))?,
+            PayloadFormat::Csv => {
                 if beginning.len() > self.max_bytes {
                     return Err(self.refuse_long_row(beginning));
                 }
             }
-            RecordFormat::LengthPrefixed => {
+            PayloadFormat::LengthPrefixed => {
                 if let Some(prefix) = beginning.first_chunk() {
                     self.checked_length(prefix)?;
                 }
@@ -353,12 +338,12 @@ fn without_line_ending(raw_line: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use RecordFormat::{Csv, LengthPrefixed, Lines};
+    use PayloadFormat::{Csv, LengthPrefixed, Lines};
     use proptest::prelude::*;
 
     fn split(
         stream: &[u8],
-        format: RecordFormat,
+        format: PayloadFormat,
         chunk_bytes: usize,
     ) -> Result<Vec<Vec<u8>>, String> {
         split_with(Splitter::new(format, 5), stream, chunk_bytes)
@@ -473,7 +458,11 @@ mod tests {
             ["id,note", "1,\"a\r\n\n\"\"b\"\"\"", "2,5\" nail"],
             ["id\tnote", "\t", "1\t\"a\nb\""],
             ["\"a\nb\";c", "1,5;\"a\nb\"", " "],
-            ["Sales, 2024", "id;note", "1;\"a\nb\""],
+            ["Sales 2024", "id;note", "1;\"a\nb\""],
+            ["id;note", "subtotal 1,50", "2,50;\"a\nb\""],
+            ["id;price, net", "1;\"a\nb\"", "2;5\" nail"],
+            ["note", "\"a\nb\"", "a,b"],
+            ["id,note", "1,say \"hi\"", "(5)\",\"a\nb\""],
             // A quote after another delimiter than the table's is text.
             ["id,note", "1,a;\"b", "2,c"],
         ] {
@@ -488,7 +477,49 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_row_whose_end_is_in_doubt_is_refused() {
+        for (stream, line) in [
+            ("id:note\n1:\"a\nb\"", 2),
+            ("id, note\n1, \"a\nb\"", 2),
+            ("id,note\n1, \"a\nb\"", 2),
+            ("id|price, net|note\n1|1,50|\"a\nb\"", 2),
+            ("id;price, net;note\n1;1,50;red,\"big\n2;2,50;5\"", 2),
+            ("Sales, 2024\nid;note\n1,5;\"a\nb\"", 3),
+            ("id,note\n1,\"say \\\"hi\\\" and\nmore\"", 2),
+            ("id,note\n1,\"open\n2,\"closed\"", 2),
+        ] {
+            let splitter = Splitter::new(Csv, 100);
+            let error = split_with(splitter, stream.as_bytes(), 4).unwrap_err();
+            assert!(
+                error.starts_with(&format!("line {line} ")),
+                "{stream:?}: {error}"
+            );
+        }
+    }
+
+    /// A row as the `csv` crate writes it, without its end.
+    fn written_row(fields: &[String], delimiter: u8) -> Vec<u8> {
+        let mut builder = ::csv::WriterBuilder::new();
+        let mut writer = builder.delimiter(delimiter).from_writer(Vec::new());
+        writer.write_record(fields).unwrap();
+        let mut row = writer.into_inner().unwrap();
+        row.pop();
+        row
+    }
+
     proptest! {
+        #[test]
+        fn valid_csv_is_always_read(
+            fields in prop::collection::vec("[a,;\t|\"\r\n ]{0,5}", 12),
+            columns in 1usize..=4,
+            delimiter in prop::sample::select(b",;\t".as_slice()),
+        ) {
+            let rows: Vec<_> = fields.chunks(columns).map(|row| written_row(row, delimiter)).collect();
+            let stream = rows.join(&b'\n');
+            prop_assert_eq!(split_with(Splitter::new(Csv, 100), &stream, 7), Ok(rows));
+        }
+
         #[test]
         fn the_size_of_chunks_changes_no_row(stream in "[a,;\"\r\n]{0,16}", size in 1usize..8) {
             prop_assert_eq!(split(stream.as_bytes(), Csv, size), split(stream.as_bytes(), Csv, 100));

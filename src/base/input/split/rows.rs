@@ -1,14 +1,17 @@
 //! Splits CSV into rows, which may have line breaks within their quotes.
 
 use super::{FollowedBy, Splitter};
-use crate::input::csv::{Delimiters, RowScan};
-use crate::input::line_shapes::LineDoubt;
+use crate::base::input::csv::{BadRow, Dialect, RowScan};
+use crate::base::input::line_shapes::LineDoubt;
+
+const DOUBTFUL_END: &str = "begins a row whose end depends on the delimiter, which is in doubt; \
+    use only commas, semicolons or tabs, with no line above the header, and quote each field that \
+    has a quote";
 
 /// What a [`Splitter`] remembers from one row to the next.
 #[derive(Debug)]
 pub(super) struct RowState {
-    /// The delimiters that the next row may have.
-    delimiters: Delimiters,
+    dialect: Dialect,
     /// The scan of the row whose end hasn't come yet.
     pub(super) pending: RowScan,
     /// Whether the last row has ended with a CR, whose LF may still come.
@@ -18,8 +21,8 @@ pub(super) struct RowState {
 impl Default for RowState {
     fn default() -> Self {
         Self {
-            delimiters: Delimiters::ALL,
-            pending: RowScan::new(Delimiters::ALL),
+            dialect: Dialect::default(),
+            pending: RowScan::new(None),
             follows_cr: false,
         }
     }
@@ -42,7 +45,7 @@ impl Splitter {
                 continue;
             }
 
-            let mut scan = RowScan::new(self.rows.delimiters);
+            let mut scan = self.rows.dialect.new_scan();
             let end = scan.find_end(rest);
             let (row, after_row) = rest.split_at(end.unwrap_or(rest.len()));
             if row.len() > self.max_bytes {
@@ -52,11 +55,8 @@ impl Splitter {
                 self.rows.pending = scan;
                 break;
             }
-            if scan.is_quoted {
+            if scan.is_quoted() {
                 return Err(self.refuse_open_quote(&scan, "that never closes"));
-            }
-            if scan.has_runaway_quote {
-                return Err(self.refuse_open_quote(&scan, "that runs into a later row"));
             }
 
             self.take_row(row, &scan, take)?;
@@ -77,11 +77,19 @@ impl Splitter {
             self.count_blank_line();
             return Ok(());
         }
-        take(row, self.guesses.doubt_about_row(row)?)?;
-        self.guesses.warn_of_row(row, self.next_number);
+        let doubt = self.guesses.doubt_about_row(row)?;
+        match self.rows.dialect.read(row, scan) {
+            Ok(()) => {}
+            Err(BadRow::TextAfterQuote) => {
+                return Err(
+                    self.refuse_open_quote(scan, "that doesn't close at the end of a field")
+                );
+            }
+            Err(BadRow::DoubtfulEnd) => return Err(DOUBTFUL_END.to_owned()),
+        }
+        take(row, doubt)?;
         self.count_record();
         self.next_number += scan.line_breaks;
-        self.rows.delimiters = scan.next_delimiters();
         Ok(())
     }
 
@@ -89,9 +97,9 @@ impl Splitter {
     /// so that the size of the chunks changes nothing.
     pub(super) fn refuse_long_row(&mut self, row: &[u8]) -> String {
         let max_bytes = self.max_bytes;
-        let mut scan = RowScan::new(self.rows.delimiters);
+        let mut scan = self.rows.dialect.new_scan();
         scan.find_end(&row[..=max_bytes]);
-        if scan.is_quoted {
+        if scan.is_quoted() {
             let how = format!("that doesn't close within the {max_bytes} bytes of a message");
             return self.refuse_open_quote(&scan, &how);
         }

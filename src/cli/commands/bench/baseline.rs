@@ -4,13 +4,14 @@ use std::path::Path;
 
 use clap::Args as ClapArgs;
 
-use crate::analysis::{Limit, RunCount, RunSet};
-use crate::bench::{Config, Session};
+use crate::base::exit::Failure;
 use crate::cli::commands::compare::{compare, refuse_differences};
-use crate::exit::Failure;
-use crate::model::info::RunInfo;
-use crate::model::record::{BaselineRecord, Ending};
-use crate::output::findings;
+use crate::judge::{Limit, RunCount, RunSet};
+use crate::report::findings;
+use crate::results::files::ownership::ARCHIVE;
+use crate::results::record::{BaselineRecord, Ending};
+use crate::run::bench::{Config, Session};
+use crate::spec::info::RunInfo;
 
 /// What `s3mq bench` compares its results with.
 #[derive(Debug, ClapArgs)]
@@ -39,12 +40,11 @@ impl BaselineArgs {
         let Some(names) = &self.baseline else {
             return Ok(None);
         };
-        if names
-            .split(',')
-            .any(|name| is_within(Path::new(name), output_dir))
-        {
+        let archive = output_dir.join(ARCHIVE);
+        let is_in_the_way = |path| is_within(path, output_dir) && !is_within(path, &archive);
+        if names.split(',').map(Path::new).any(is_in_the_way) {
             return Err(Failure::usage(format!(
-                "--baseline {names} is in --output-dir, where this bench may replace results; \
+                "--baseline {names} is in --output-dir, whose results this bench moves away; \
                  keep it elsewhere, or give another --output-dir"
             )));
         }
@@ -64,7 +64,7 @@ impl BaselineArgs {
         if let Some(limit) = self
             .fail_on
             .iter()
-            .find(|limit| limit.lacks(&info.settings.consumer_args.percentiles))
+            .find(|limit| limit.lacks(&info.spec.timing.percentiles))
         {
             return Err(Failure::usage(format!(
                 "--fail-on '{limit}' needs its percentile among --percentiles"

@@ -6,16 +6,16 @@ use super::SetupArgs;
 use super::embedded::InjectedBehavior;
 use super::prices::{KnownStore, record_prices};
 use super::setup::VariantSetup;
+use crate::base::exit::{Failure, interrupted};
 use crate::cli::VERSION;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::cli::store_access::{measure_access, traits_of};
-use crate::exit::{Failure, interrupted};
-use crate::launch::local::StoreFlags;
-use crate::model::config::value_name;
-use crate::model::hosts::StoreAccess;
-use crate::model::info::RunInfo;
-use crate::model::store::{StoreKind, StoreTraits};
-use crate::terminal::console::{print_faults, print_wrapped};
+use crate::console::terminal::{print_faults, print_wrapped};
+use crate::results::hosts::StoreAccess;
+use crate::run::launch::local::StoreFlags;
+use crate::spec::info::RunInfo;
+use crate::spec::options::value_name;
+use crate::spec::store::{StoreKind, StoreTraits};
 use crate::transport::delta::{Tables, fault_counts};
 use s3mq_queue::storage::{self, Backend, Credentials, Prefix, Store, UploadSettings};
 use s3mq_server::Server;
@@ -50,7 +50,7 @@ impl ConnectedStore {
         let server_header = self.store.server();
         info.environment.store_traits = self.traits.with_header(server_header.as_deref());
         info.environment.store_traits.is_on_loopback = hosts.iter().all(|host| host.is_on_loopback);
-        info.requests.unsigned_payload = hosts.iter().all(|host| host.unsigned_payload);
+        info.environment.unsigned_payload = hosts.iter().all(|host| host.unsigned_payload);
 
         let known = KnownStore {
             config: Some(self.store.config()),
@@ -101,7 +101,7 @@ impl SetupArgs {
                 &fault_counts(server.fault_counts()),
             );
         }
-        let store = connected?.with_hedging(info.requests.hedging);
+        let store = connected?.with_hedging(info.spec.hedges());
 
         let tables = Tables::new(store.clone(), prefix.clone(), server);
         let connected = ConnectedStore {

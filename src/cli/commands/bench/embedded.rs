@@ -1,10 +1,10 @@
 //! The embedded store of a bench: its server, and the options that only go with it.
 
 use super::SetupArgs;
+use crate::base::exit::Failure;
+use crate::base::units::{Rate, Seconds, grouped};
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::storage::BackendArg;
-use crate::exit::Failure;
-use crate::model::units::{Rate, Seconds, grouped};
 use s3mq_queue::storage;
 use s3mq_server::{Faults, Model, Server};
 
@@ -69,8 +69,7 @@ impl SetupArgs {
         }
         if self.faults.faults()?.is_some() {
             return Err(Failure::usage(format!(
-                "{} {PROBLEM}; `s3mq serve --proxy` injects faults in front of another store",
-                self.faults.flag()
+                "--faults {PROBLEM}; `s3mq serve --proxy` injects faults in front of another store"
             )));
         }
         Ok(())

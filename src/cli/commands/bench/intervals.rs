@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use clap::Arg;
 
-use crate::model::config::CommitInterval;
-use crate::model::units::parse_number;
+use crate::base::units::parse_number;
+use crate::spec::options::CommitInterval;
 
 /// At least one commit interval, each once, shortest first.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ impl FromStr for CommitIntervals {
 
 /// Parses one interval or several. Returns at least one interval, each once, shortest first.
 fn parse(text: &str) -> Result<Vec<CommitInterval>, String> {
-    // A single interval is tried first, because its digits may be grouped, as in `1,500ms`.
+    // A single interval is tried first, because its digits may be grouped, as in `1,500`.
     match text.parse() {
         Ok(interval) => return Ok(vec![interval]),
         Err(error) if !text.contains(',') => return Err(error),
@@ -88,8 +88,7 @@ mod tests {
     #[test]
     fn a_number_without_a_unit_is_never_an_item() {
         assert_eq!(parse("1,500"), Ok(vec![Ms(1_500)]));
-        assert_eq!(parse("1,500ms"), Ok(vec![Ms(1_500)]));
-        for text in ["100,200", "1,5s", "100ms,1,500ms", "1, 500"] {
+        for text in ["100,200", "1,5s", "1,500ms", "1, 500"] {
             assert!(parse(text).unwrap_err().contains("needs a unit"), "{text}");
         }
     }

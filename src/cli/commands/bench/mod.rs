@@ -17,16 +17,16 @@ mod variants;
 
 use clap::Args as ClapArgs;
 
-use crate::bench::Session;
-use crate::bench::capacity::Capacity;
-use crate::bench::sweep::{self, SweepOptions};
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::count;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::vary;
-use crate::exit::{Exit, Failure};
-use crate::model::config::MAX_UNTIL_DECIDED;
-use crate::model::units::count;
-use crate::model::variant::distinct;
-use crate::terminal::console::eprint_warning;
+use crate::console::terminal::eprint_warning;
+use crate::run::bench::Session;
+use crate::run::bench::capacity::Capacity;
+use crate::run::bench::sweep::{self, SweepOptions};
+use crate::spec::options::MAX_UNTIL_DECIDED;
+use crate::spec::variant::distinct;
 use baseline::{Baseline, BaselineArgs};
 use rates::RateArgs;
 
@@ -35,7 +35,7 @@ pub(super) use objective::ObjectiveArgs;
 pub(super) use plan::{PlanArgs, plan};
 pub(crate) use run_flags::{RunFlags, RunLength};
 pub(super) use setup::Setup;
-pub(super) use setup_args::SetupArgs;
+pub(crate) use setup_args::SetupArgs;
 pub(super) use start::Purpose;
 
 /// Measure latency, cost and losses at one message rate or several
@@ -150,7 +150,7 @@ impl Args {
     /// Fails if the runs of some variant could not meet the objective.
     fn check_objective(&self, setup: &Setup) -> Result<(), Failure> {
         let rates = &setup.config().rates;
-        setup.check_each(|variant| self.objective.check(&variant.config.info.settings, rates))
+        setup.check_each(|variant| self.objective.check(&variant.config.info.spec, rates))
     }
 
     /// Warns if messages wait longer for their commit than the objective allows. That is not an
@@ -165,7 +165,7 @@ impl Args {
             } else {
                 self.objective.asserted()
             };
-            obstacles.extend(Capacity::check(required, &variant.config.info.settings).err());
+            obstacles.extend(Capacity::check(required, &variant.config.info.spec).err());
         }
         for obstacle in distinct(obstacles) {
             eprint_warning(&format!(

@@ -3,12 +3,12 @@
 
 use clap::Args;
 
-use crate::bench::duration::check;
-use crate::exit::Failure;
-use crate::model::assertion::{Assertion, parse_objective};
-use crate::model::run::RunSettings;
-use crate::model::units::Rate;
-use crate::terminal::console::eprint_warning;
+use crate::base::exit::Failure;
+use crate::base::units::Rate;
+use crate::console::terminal::eprint_warning;
+use crate::run::bench::duration::check;
+use crate::spec::RunSpec;
+use crate::spec::assertion::{Assertion, parse_objective};
 
 #[derive(Debug, Args)]
 pub(crate) struct ObjectiveArgs {
@@ -18,8 +18,8 @@ pub(crate) struct ObjectiveArgs {
     /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
     /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
     /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
-    /// objective is missed. If variants differ only in commit interval or group commit, each rate
-    /// needs only one of them that meets the objective. May be repeated
+    /// objective is missed. If variants differ only in commit interval, group commit or client,
+    /// each rate needs only one of them that meets the objective. May be repeated
     #[arg(
         long,
         value_name = "FIGURE<LIMIT",
@@ -82,8 +82,8 @@ impl ObjectiveArgs {
     }
 
     /// Fails if no run of these rates could meet the objective.
-    pub(crate) fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
-        check("--slo", &self.slo, rates, run)?;
-        check("--assert", &self.assertions, rates, run)
+    pub(crate) fn check(&self, spec: &RunSpec, rates: &[Rate]) -> Result<(), Failure> {
+        check("--slo", &self.slo, rates, spec)?;
+        check("--assert", &self.assertions, rates, spec)
     }
 }

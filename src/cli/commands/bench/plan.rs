@@ -6,19 +6,20 @@ use serde::Serialize;
 
 use super::Args;
 use super::setup::Setup;
-use crate::analysis::{PlanAnswer, PlannedRate, RunContext};
-use crate::bench::duration;
+use crate::base::exit::{Exit, Failure};
 use crate::cli::parsing::given_options::GivenOptions;
+use crate::console::terminal::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use crate::cost::Cheaper;
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
-use crate::exit::{Exit, Failure};
-use crate::files::PartialFile;
-use crate::model::assertion::Assertion;
-use crate::model::kafka::Property;
-use crate::model::store::StoreKind;
-use crate::output::page::PlanChart;
-use crate::output::{DryRun, plan_answer};
-use crate::terminal::console::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
+use crate::judge::shows_dollars;
+use crate::report::answer::{PlanAnswer, PlannedRate};
+use crate::report::page::PlanChart;
+use crate::report::{DryRun, plan_answer};
+use crate::results::files::PartialFile;
+use crate::run::bench::duration;
+use crate::spec::assertion::Assertion;
+use crate::spec::kafka::Property;
+use crate::spec::store::StoreKind;
 use s3mq_queue::DataCompression;
 
 #[derive(Debug, clap::Args)]
@@ -52,11 +53,9 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     let setup = resolve(&args, given)?;
     let objective = args.objective.all();
     let mut plans = plan_each(&setup, &objective)?;
-    let aging_plans: Vec<_> = plans
-        .extract_if(.., |plan| plan.info.settings.client.ages())
-        .collect();
+    let aging_plans: Vec<_> = plans.extract_if(.., |plan| plan.info.spec.ages()).collect();
     if setup.config().output.json {
-        console::reserve_stdout_for_json();
+        terminal::reserve_stdout_for_json();
         print_times_and_bytes(&aging_plans);
     }
     if args.dry_run && plans.is_empty() && !aging_plans.is_empty() {
@@ -78,7 +77,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
 
     if setup.config().output.json {
         for planned in PlannedRate::all(&plans, &objective) {
-            console::print_json(&JsonLine {
+            terminal::print_json(&JsonLine {
                 rate: planned.rate,
                 break_even: planned.plan.break_even,
                 cheaper: planned.cheaper(),
@@ -109,7 +108,7 @@ fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
         eprint_warning(&format!("the bench would not start: {}", refusal.message));
     }
     let rates = &setup.config().rates;
-    setup.check_each(|variant| duration::check_rates(rates, &variant.config.info.settings))?;
+    setup.check_each(|variant| duration::check_rates(rates, &variant.config.info.spec))?;
     Ok(setup)
 }
 
@@ -137,7 +136,9 @@ fn warn_of_kafkas_codec(setup: &Setup) {
         .any(|(name, value)| {
             matches!(name, "compression.type" | "compression.codec") && value != "none"
         });
-    if has_codec && setup.config().info.content.message.data_compression == DataCompression::None {
+    if has_codec
+        && setup.config().info.spec.producer_args().data_compression == DataCompression::None
+    {
         eprint_warning(
             "a plan ignores Kafka's compression.type; give --data-compression, which counts for both sides",
         );
@@ -177,12 +178,12 @@ fn write_chart(file: &Path, answer: &PlanAnswer, setup: &Setup) -> Result<(), Fa
 fn print_times_and_bytes(plans: &[Plan]) {
     for plan in plans {
         for rate in &plan.rates {
-            console::print_json(&serde_json::json!({
+            terminal::print_json(&serde_json::json!({
                 "rate": rate.rate,
                 "messages": rate.messages,
                 "seconds": rate.seconds,
                 "file_bytes": rate.file_bytes,
-                "client": plan.info.settings.client,
+                "client": plan.info.spec.client(),
                 "variant": plan.info.origin.variant.to_text(),
             }));
         }
@@ -202,7 +203,7 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
     if has_details {
         print_verbatim(&details.about_the_bench());
     }
-    if plans.iter().any(|plan| plan.info.settings.until_decided) {
+    if plans.iter().any(|plan| plan.info.spec.timing.until_decided) {
         print_wrapped(
             "The bench may take less: with --duration auto, a rate ends once it is decided.",
         );
@@ -225,5 +226,5 @@ fn bench_shows_dollars(setup: &Setup) -> bool {
     if setup.args().is_embedded() {
         info.environment.store_traits.kind = StoreKind::Embedded;
     }
-    setup.args().transport.has_kafka() || RunContext::new(&info).shows_dollars()
+    setup.args().transport.has_kafka() || shows_dollars(&info, &info.goals)
 }

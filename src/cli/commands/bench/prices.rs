@@ -5,15 +5,15 @@ use std::path::Path;
 
 use clap::Args;
 
+use crate::base::exit::Failure;
+use crate::base::units::{Rate, Seconds, parse_number};
 use crate::cli::given_file::TextFiles;
 use crate::cli::parsing::values::built_in_name;
 use crate::cli::store_access::traits_of;
-use crate::exit::Failure;
-use crate::model::cost::{KafkaPrices, PriceFile, Prices, StorePrices};
-use crate::model::info::RunInfo;
-use crate::model::kafka::KafkaArgs;
-use crate::model::store::{StoreKind, model_in_header};
-use crate::model::units::{Rate, Seconds, parse_number};
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::KafkaArgs;
+use crate::spec::prices::{KafkaPrices, PriceFile, Prices, StorePrices};
+use crate::spec::store::{StoreKind, model_in_header};
 use s3mq_queue::storage;
 
 #[derive(Clone, Debug, Args)]

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 
-use crate::exit::Failure;
-use crate::model::units::{Rate, grouped};
+use crate::base::exit::Failure;
+use crate::base::units::{Rate, grouped};
 
 /// The maximum number of rates in a range. More are probably a mistake.
 const MAX_RATES: usize = 10_000;

@@ -1,20 +1,22 @@
-//! The flags that become the settings of each run.
+//! The flags of a bench that become its [`RunSpec`].
 
+use std::fmt;
 use std::str::FromStr;
 
 use clap::Args;
 
-use super::CommitIntervals;
-use crate::cli::flags::checkpoints::CheckpointFlags;
+use super::{CommitIntervals, SetupArgs};
+use crate::base::units::{Seconds, count, parse_seconds_or_none};
+use crate::cli::flags::checkpoints::CheckpointArgs;
 use crate::cli::flags::client::ClientFlags;
-use crate::model::config::{
+use crate::spec::options::{
     ArrivalArgs, FlagConflict, GroupCommitArgs, KeyArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED,
-    ProcessArgs, RetentionArgs, StoredConsumerArgs, SubscriptionArgs, TimelineArgs,
+    PercentileArgs, ProcessArgs, RetentionArgs, SubscriptionArgs, TimelineArgs,
     repeatable_subscription,
 };
-use crate::model::result::TransportKind;
-use crate::model::run::{RunSettings, Timing};
-use crate::model::units::{Seconds, count, parse_seconds_or_none};
+use crate::spec::{
+    GivenTiming, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, TransportKind, Workload,
+};
 
 #[derive(Clone, Debug, Args)]
 #[command(mut_args = repeatable_subscription)]
@@ -25,7 +27,7 @@ pub(crate) struct RunFlags {
         id = "seconds_to_stream",
         long = "seconds-to-stream",
         value_name = "SECONDS",
-        default_value = "300"
+        default_value_t = RunLength::DEFAULT
     )]
     pub(crate) length: RunLength,
 
@@ -39,7 +41,7 @@ pub(crate) struct RunFlags {
     pub(super) keys: KeyArgs,
 
     #[command(flatten)]
-    client: ClientFlags,
+    pub(super) client: ClientFlags,
 
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
     /// one is, at most once a millisecond. A full batch is committed sooner. With a list such as
@@ -57,7 +59,7 @@ pub(crate) struct RunFlags {
     group_commit: GroupCommitArgs,
 
     #[command(flatten)]
-    checkpoint: CheckpointFlags,
+    checkpoint: CheckpointArgs,
 
     #[command(flatten)]
     retention: RetentionArgs,
@@ -80,7 +82,7 @@ pub(crate) struct RunFlags {
     timeline: TimelineArgs,
 
     #[command(flatten)]
-    consumer_args: StoredConsumerArgs,
+    percentiles: PercentileArgs,
 
     /// Warm-up that is not measured, rounded up to whole commit intervals [default: a tenth of
     /// --duration, at most 30]
@@ -88,56 +90,92 @@ pub(crate) struct RunFlags {
     warmup_seconds: Option<f64>,
 }
 
-impl RunFlags {
-    /// The settings of a run on `transport`.
-    pub(crate) fn resolve(&self, transport: TransportKind) -> Result<RunSettings, FlagConflict> {
-        self.unchecked().resolve(self.timing(), transport)
-    }
-
-    /// Converts the flags to settings without validating them. Group commit and the warm-up are off
-    /// unless the user has asked for them, and the measured time isn't computed yet.
-    pub(crate) fn unchecked(&self) -> RunSettings {
-        let client = self.client.client;
-        RunSettings {
-            duration: self.length.seconds(),
-            until_decided: self.length.is_auto(),
-            producers: self.processes.producers,
-            consumers: self.processes.consumers,
-            tables: self.processes.tables,
-            arrival: self.arrival.arrival,
-            seed: self.arrival.seed,
-            key_count: self.keys.count(),
-            key_distribution: self.keys.key_distribution,
-            partition_by: self.keys.partition_by,
-            client,
-            commit_interval: self.commit_intervals.longest(),
-            has_group_commit: self.group_commit.is_on(),
-            checkpoint_interval: self.checkpoint.interval_or_default(client),
-            names_default_checkpoint_interval: self.checkpoint.names_default(client),
-            retention: self.retention(),
-            preload_versions: self.preload_versions,
-            consumer_pause: self.consumer_pause,
-            subscription: self.subscription.clone(),
-            timeline_interval: self.timeline.interval_seconds,
-            consumer_args: self.consumer_args.clone(),
-            warmup_seconds: self.warmup_seconds.unwrap_or(0.0),
-            measured_seconds: 0.0,
+impl SetupArgs {
+    /// What a run on `transport` does. The payload file isn't read yet.
+    pub(crate) fn spec(&self, transport: TransportKind) -> Result<RunSpec, FlagConflict> {
+        let mut spec = self.unchecked_spec(transport).resolve(self.timing())?;
+        if transport == TransportKind::Delta {
+            self.poll.check()?;
+        } else if self.transport.has_delta() {
+            // Kafka takes the table's warm-up, so that both measure the same messages.
+            spec.timing = self.spec(TransportKind::Delta)?.timing;
         }
+        Ok(spec)
     }
 
-    pub(crate) fn timing(&self) -> Timing {
-        let mut timing = Timing {
-            duration: self.length.seconds(),
-            warmup_seconds: self.warmup_seconds,
-            commit_interval: self.commit_intervals.longest(),
-            group_commit: self.group_commit.given(),
+    /// Like [`Self::spec`], without its checks and without the defaults that depend on the timing.
+    pub(crate) fn unchecked_spec(&self, transport: TransportKind) -> RunSpec {
+        let run = &self.run;
+        let mut spec = RunSpec {
+            workload: Workload {
+                producers: run.processes.producers,
+                consumers: run.processes.consumers,
+                tables: run.processes.tables,
+                consumer_pause: run.consumer_pause,
+                ..run.keys.workload(&run.arrival, &self.message)
+            },
+            timing: Timing {
+                duration: run.length.seconds(),
+                until_decided: run.length.is_auto(),
+                warmup_seconds: run.warmup_seconds.unwrap_or(0.0),
+                measured_seconds: 0.0,
+                timeline_interval: run.timeline.interval_seconds,
+                percentiles: run.percentiles.percentiles.clone(),
+            },
+            target: match transport {
+                TransportKind::Delta => self.table_target(),
+                TransportKind::Kafka => Target::Kafka(KafkaSpec {
+                    groups: run.subscription.names().to_vec(),
+                    ..KafkaSpec::default()
+                }),
+            },
         };
-        if let RunLength::Auto { max } = self.length {
+        // A client without subscriptions gets one plain consumer for each.
+        let subscriptions = run.subscription.names().len();
+        if subscriptions > 0 && !spec.has_subscription() {
+            spec.workload.consumers = u16::try_from(subscriptions).unwrap_or(u16::MAX);
+        }
+        spec
+    }
+
+    fn table_target(&self) -> Target {
+        let run = &self.run;
+        let client = run.client.client;
+        let mut table = TableSpec {
+            preload_versions: run.preload_versions,
+            producer: self.stored,
+            poll: self.poll.policy(),
+            ..TableSpec::new(run.commit_intervals.longest())
+        };
+        table.set_checkpoint_interval(run.checkpoint.checkpoint_interval, client);
+        let queue = QueueSpec {
+            has_group_commit: run.group_commit.is_on(),
+            retention: run.retention(),
+            subscription: run.subscription.if_named(),
+            rows: None,
+            notifications: self.poll.uses_notifications(),
+            hedging: !self.storage.no_hedging,
+        };
+        Target::delta(table, client, queue)
+    }
+
+    pub(crate) fn timing(&self) -> GivenTiming {
+        let run = &self.run;
+        let mut timing = GivenTiming {
+            duration: run.length.seconds(),
+            warmup_seconds: run.warmup_seconds,
+            commit_interval: run.commit_intervals.longest(),
+            group_commit: run.group_commit.given(),
+            poll_interval_ms: self.poll.poll_interval_ms,
+        };
+        if let RunLength::Auto { max } = run.length {
             timing.limit_duration(max);
         }
         timing
     }
+}
 
+impl RunFlags {
     pub(crate) fn retention(&self) -> Option<Seconds> {
         self.retention.retention
     }
@@ -154,6 +192,8 @@ pub(crate) enum RunLength {
 }
 
 impl RunLength {
+    pub(crate) const DEFAULT: Self = Self::Fixed(Seconds::whole(300));
+
     pub(crate) fn is_auto(self) -> bool {
         matches!(self, Self::Auto { .. })
     }
@@ -170,6 +210,15 @@ impl RunLength {
     pub(crate) fn limit_auto(&mut self, limit: Seconds) {
         if let Self::Auto { max } = self {
             *max = limit;
+        }
+    }
+}
+
+impl fmt::Display for RunLength {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Fixed(seconds) => seconds.fmt(f),
+            Self::Auto { .. } => f.write_str("auto"),
         }
     }
 }

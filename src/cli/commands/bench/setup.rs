@@ -7,20 +7,20 @@ use super::prices::{KnownStore, record_prices};
 use super::setup_args::Inputs;
 use super::variants::{VariantArgs, with_variant_name};
 use super::{ObjectiveArgs, SetupArgs};
-use crate::bench::Config;
+use crate::base::exit::Failure;
+use crate::base::input::Rereadable;
+use crate::base::units::Rate;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::BackendArg;
 use crate::cli::store_access::traits_of;
+use crate::console::terminal::eprint_warning;
 use crate::cost::Deployment;
-use crate::exit::Failure;
-use crate::input::Rereadable;
-use crate::model::assertion::Assertion;
-use crate::model::cost::PriceFile;
-use crate::model::result::TransportKind;
-use crate::model::units::Rate;
-use crate::model::variant::distinct;
-use crate::model::workload::Records;
-use crate::terminal::console::eprint_warning;
+use crate::run::bench::Config;
+use crate::spec::TransportKind;
+use crate::spec::assertion::Assertion;
+use crate::spec::prices::PriceFile;
+use crate::spec::variant::distinct;
+use crate::spec::workload::Records;
 use s3mq_queue::storage::UploadSettings;
 
 pub(crate) struct Setup {
@@ -32,7 +32,6 @@ pub(crate) struct Setup {
 pub(super) struct VariantSetup {
     /// The settings. [`Setup::start`] adds the description of the store or the cluster.
     pub(super) config: Config,
-    pub(super) transport: TransportKind,
     pub(super) args: SetupArgs,
     pub(super) prices: PriceFile,
     /// Where the producers read the payload file.
@@ -102,7 +101,7 @@ impl Setup {
     pub(super) fn on_delta(&self) -> impl Iterator<Item = &VariantSetup> {
         self.variants
             .iter()
-            .filter(|variant| variant.transport == TransportKind::Delta)
+            .filter(|variant| variant.config.info.spec.transport() == TransportKind::Delta)
     }
 
     /// Warns if the highest rate needs more different records than the payload file has.
@@ -119,7 +118,10 @@ impl Setup {
 impl VariantSetup {
     /// The user's own messages, if there are any.
     pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
-        match (&self.config.info.content.payload_file, &self.payload_source) {
+        match (
+            &self.config.info.spec.workload.payload_file,
+            &self.payload_source,
+        ) {
             (Some(payload), Some(source)) => {
                 self.args.read_records(&payload.file, source).map(Some)
             }

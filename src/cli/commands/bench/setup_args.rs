@@ -10,7 +10,10 @@ use super::RunFlags;
 use super::embedded::InjectedBehavior;
 use super::prices::PriceArgs;
 use super::setup::VariantSetup;
-use crate::bench::{Config, now};
+use crate::base::exit::Failure;
+use crate::base::input::Rereadable;
+use crate::base::system::machine::Machine;
+use crate::base::units::Seconds;
 use crate::cli::VERSION;
 use crate::cli::flags::faults::FaultArgs;
 use crate::cli::flags::schema::SchemaArgs;
@@ -18,29 +21,25 @@ use crate::cli::flags::store_model::{ModelArgs, described};
 use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::{self, TextFiles};
-use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::cost::add_sampled_compression;
-use crate::exit::Failure;
-use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
-use crate::model::client::Client;
-use crate::model::config::{
-    CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs,
+use crate::results::fleet::FleetArgs;
+use crate::run::bench::{Config, now};
+use crate::spec::info::{
+    CompressionEstimates, Deadlines, Environment, PriceBasis, Pricing, RunInfo, RunOrigin,
 };
-use crate::model::cost::StorePrices;
-use crate::model::fleet::FleetArgs;
-use crate::model::info::{
-    CompressionEstimates, Environment, MessageContent, PriceBasis, Pricing, RequestSettings,
-    RunInfo, RunOrigin,
+use crate::spec::options::{
+    MessageArgs, OutputArgs, PayloadFileArgs, PollArgs, StoredProducerArgs,
 };
-use crate::model::result::{Deadlines, PayloadFile, TransportKind};
-use crate::model::store::StoreKind;
-use crate::model::units::Seconds;
-use crate::model::variant::Variant;
-use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
-use crate::system::machine::Machine;
+use crate::spec::prices::StorePrices;
+use crate::spec::store::StoreKind;
+use crate::spec::variant::Variant;
+use crate::spec::workload::{Payload, Records, RowTable, RowsInfo};
+use crate::spec::{PayloadFile, TransportKind};
+use s3mq_queue::SubscriptionType;
+use s3mq_queue::command::deltalake_version;
 use s3mq_queue::command::user_text::redact_secrets;
-use s3mq_queue::{SubscriptionType, deltalake_version};
 
 /// What each rate is run with, and on which store.
 #[derive(Clone, Debug, ClapArgs)]
@@ -86,7 +85,7 @@ pub(crate) struct SetupArgs {
     pub(super) message: MessageArgs,
 
     #[command(flatten)]
-    compressibility: CompressibilityArgs,
+    pub(super) stored: StoredProducerArgs,
 
     #[command(flatten)]
     own_messages: PayloadFileArgs,
@@ -156,18 +155,23 @@ impl SetupArgs {
         {
             self.storage.bucket = run.bucket.clone();
         }
-        let first_transport = if self.transport.has_delta() {
-            TransportKind::Delta
-        } else {
-            TransportKind::Kafka
-        };
-        let run = self.run.resolve(first_transport)?;
-        let polling = self.poll.clone().for_client(run.client);
-        let poll = polling.resolve(run.commit_interval)?;
-        let hedging = run.client == Client::S3mq && !self.storage.no_hedging;
+        self.run.keys.check()?;
+        let mut spec = self.spec(transport)?;
         self.message.size().map_err(Failure::usage)?;
 
-        let table = self.read_schema(first_transport, &mut inputs.texts)?;
+        let kafka_linger_ms = match self.transport.kafka.linger_ms() {
+            // Kafka's client reads more spellings, and names its own mistakes.
+            Err(_) if self.transport.has_kafka() => None,
+            linger_ms => linger_ms?,
+        };
+        // A file may be shared with a bench on Kafka, so its properties cause no warning.
+        let is_flag = given.origin("kafka-config") == OptionOrigin::Flag;
+        if is_flag && !self.transport.has_kafka() && self.transport.kafka.has_more_than_linger() {
+            let warning = "Kafka doesn't run, so of --kafka-config only linger.ms counts";
+            inputs.warnings.push(warning.to_owned());
+        }
+
+        let table = self.read_schema(&mut inputs.texts)?;
         let OwnMessages {
             source: payload_source,
             payload_file,
@@ -175,7 +179,12 @@ impl SetupArgs {
             zstd_share,
             records,
         } = self.read_payload_file(table.as_ref(), inputs)?;
-        let compression_ratio = self.compressibility.compression_ratio;
+        spec.workload.message = self.message.clone();
+        spec.workload.payload_file = payload_file;
+        if let Some(queue) = spec.queue_mut() {
+            queue.rows = rows;
+        }
+        let compression_ratio = self.message.compression_ratio;
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
         // This follows the reading of the payload file, which may be in the user's store.
@@ -196,6 +205,14 @@ impl SetupArgs {
             .for_store(StoreKind::Other)
             .map_err(Failure::runtime_from)?;
 
+        let record_keys = records.as_ref().and_then(|records| records.keys.as_ref());
+        // The cost of a client that ages holds only at the pace of its run.
+        let average_rate = if spec.ages() {
+            None
+        } else {
+            self.prices.average_rate
+        };
+
         let mut info = RunInfo {
             origin: RunOrigin {
                 version: VERSION.to_owned(),
@@ -209,14 +226,14 @@ impl SetupArgs {
                 build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
                 store: String::new(),
                 store_traits: Default::default(),
-                kafka: None,
+                unsigned_payload: false,
                 workers: self.fleet.workers,
                 store_model: injected.model.as_ref().map(described),
                 faults: injected
                     .faults
                     .as_ref()
                     .map(|faults| self.faults.described(faults)),
-                delays: self.faults.delays.values(),
+                delays: String::new(),
                 machine: Machine::this(),
                 worker_settings: None,
             },
@@ -224,27 +241,15 @@ impl SetupArgs {
                 requests: self.storage.deadlines,
                 drain_timeout_seconds: self.drain_timeout_seconds,
             },
-            settings: run,
-            content: MessageContent {
-                message: self.message.clone(),
-                compression_ratio,
-                payload_file,
-                rows,
-            },
+            spec,
+            key_stats: record_keys.map(|keys| keys.stats()),
             compression: CompressionEstimates {
                 zstd_share: zstd_share.or(generated_share),
                 sampled_compression_ratio: None,
                 kafka_batches: None,
             },
-            requests: RequestSettings {
-                poll: polling.policy(),
-                poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
-                notifications: polling.uses_notifications(),
-                hedging,
-                unsigned_payload: false,
-            },
             pricing: Pricing {
-                average_rate: self.prices.average_rate,
+                average_rate,
                 prices,
                 broker_usd_per_month: self.prices.broker_cost_per_month,
             },
@@ -255,10 +260,12 @@ impl SetupArgs {
                 kms_per_million: None,
                 kafka_prices: price_file.kafka.clone(),
                 kafka_prices_given: price_file.has_kafka,
+                kafka_partitions: self.transport.kafka.kafka_partitions,
+                kafka_linger_ms,
             },
             goals: Default::default(),
         };
-        let partitions = self.transport.kafka.partitions(info.settings.members());
+        let partitions = self.transport.kafka.partitions(info.spec.members());
         add_sampled_compression(&mut info, records.as_ref(), partitions.into());
         let config = Config {
             info,
@@ -274,17 +281,12 @@ impl SetupArgs {
             config,
             args: self,
             payload_source,
-            transport,
             prices: price_file,
         })
     }
 
     /// Reads `--schema`, and refuses the options that don't work with rows.
-    fn read_schema(
-        &self,
-        first_transport: TransportKind,
-        files: &mut TextFiles,
-    ) -> Result<Option<RowTable>, Failure> {
+    fn read_schema(&self, files: &mut TextFiles) -> Result<Option<RowTable>, Failure> {
         let Some(table) = self.schema.read(&self.run.keys, files)? else {
             return Ok(None);
         };
@@ -293,13 +295,13 @@ impl SetupArgs {
                 "--preload-versions can't write rows; leave it or --schema out",
             ));
         }
-        let subscription = self.run.subscription.settings(Default::default());
+        let subscription = self.run.subscription.each().pop();
         let is_key_shared = subscription.is_some_and(|settings| {
             settings.options.subscription_type == SubscriptionType::KeyShared
         });
-        if first_transport == TransportKind::Delta && is_key_shared && table.key.is_none() {
+        if self.transport.has_delta() && is_key_shared && table.key.is_none() {
             return Err(Failure::usage(
-                "a key_shared subscription of rows needs keys; give --keys",
+                "a key_shared subscription of rows needs keys; give --key or --keys",
             ));
         }
         Ok(Some(table))
@@ -313,7 +315,7 @@ impl SetupArgs {
         inputs: &mut Inputs,
     ) -> Result<OwnMessages, Failure> {
         let Some(file) = self.own_messages.payload_file.clone() else {
-            if let Some(warning) = self.message.repetition_warning(None) {
+            if let Some(warning) = self.message.repetition_warning(self.stored, None) {
                 inputs.warnings.push(warning);
             }
             return Ok(OwnMessages::default());
@@ -327,7 +329,7 @@ impl SetupArgs {
         let records = self.read_records(&file, &source)?;
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
-        if let Some(warning) = self.message.repetition_warning(Some(&records)) {
+        if let Some(warning) = self.message.repetition_warning(self.stored, Some(&records)) {
             inputs.warnings.push(warning);
         }
 
@@ -366,7 +368,7 @@ impl SetupArgs {
         Records::read(
             source.path(),
             self.own_messages.payload_format,
-            MAX_MESSAGE_BYTES,
+            self.run.keys.key.as_deref(),
         )
         .map_err(|error| given_file::cannot_use("--payload-file", file, &error))
     }

@@ -8,27 +8,26 @@ use tokio_util::sync::CancellationToken;
 
 use super::SetupArgs;
 use super::setup::{Setup, VariantSetup};
-use crate::bench::sweep::SweepOptions;
-use crate::bench::{BenchError, Config, Console, Recorder, Session};
+use crate::base::exit::Failure;
 use crate::cli::VERSION;
 use crate::cli::flags::stored_results::report_command;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::secrets::redact_message;
 use crate::cli::storage::connect;
-use crate::exit::Failure;
-use crate::files::ownership::next_invocation;
-use crate::files::{lock_directory, prepare_directory};
-use crate::launch::Launcher;
-use crate::launch::fleet::Leader;
-use crate::launch::local::{Local, StoreFlags};
-use crate::model::config::{CommitInterval, MAX_LOCAL_PROCESSES};
-use crate::model::hosts::StoreAccess;
-use crate::model::record::{BaselineRecord, CommandKind};
-use crate::model::result::TransportKind;
-use crate::model::run::RunSettings;
-use crate::process::signals;
-use crate::terminal::console::{eprint_warning, print_wrapped, reserve_stdout_for_json};
+use crate::console::process::signals;
+use crate::console::terminal::{eprint_warning, print_wrapped, reserve_stdout_for_json};
+use crate::results::files::ownership::next_invocation;
+use crate::results::files::{lock_directory, prepare_directory};
+use crate::results::hosts::StoreAccess;
+use crate::results::record::{BaselineRecord, CommandKind};
+use crate::run::bench::sweep::SweepOptions;
+use crate::run::bench::{Beginning, BenchError, Config, Console, Recorder, Session};
+use crate::run::launch::Launcher;
+use crate::run::launch::fleet::Leader;
+use crate::run::launch::local::{Local, StoreFlags};
+use crate::spec::options::{CommitInterval, MAX_LOCAL_PROCESSES};
+use crate::spec::{RunSpec, TransportKind};
 use crate::transport::Transport;
 use crate::transport::kafka::Cluster;
 use s3mq_queue::storage::{self, LakePath};
@@ -85,8 +84,7 @@ impl Setup {
             transports: connections.transports,
             launcher: connections.launcher,
             recorder,
-            given_timing: args.run.timing(),
-            given_poll_interval_ms: args.poll.poll_interval_ms,
+            given_timing: args.timing(),
             stop,
             console: Console::new(args.quiet),
             _output_lock: output_lock,
@@ -111,7 +109,7 @@ impl Setup {
         let mut invocation = next_invocation(&self.config().output.output_dir, &begun);
         let intervals = CommitInterval::sorted(
             self.on_delta()
-                .map(|variant| variant.config.info.settings.commit_interval),
+                .map(|variant| variant.config.info.spec.commit_interval()),
         );
         if intervals.len() > 1 {
             invocation.commit_intervals = intervals;
@@ -122,13 +120,14 @@ impl Setup {
         }
     }
 
-    /// Writes the record before anything can fail, so that earlier results aren't mistaken for
-    /// those of this command. A resumed bench has to read the earlier record first.
+    /// Moves earlier results away and writes the record before anything can fail, so that those
+    /// results aren't mistaken for this command's. A resumed bench has to read them first.
     fn begin_record(&self, purpose: Purpose) -> std::io::Result<Recorder> {
         let mut recorder;
         match purpose {
             Purpose::Search(command) => {
                 recorder = Recorder::new(command, self.config(), None, redact_message);
+                recorder.make_room(Beginning::New)?;
                 recorder.save()?;
             }
             Purpose::Bench { options, baseline } => {
@@ -136,6 +135,7 @@ impl Setup {
                     Recorder::new(CommandKind::Bench, self.config(), baseline, redact_message);
                 if !options.resumes {
                     recorder.plan(&options.sweeps_of(&self.configs()));
+                    recorder.make_room(Beginning::New)?;
                     recorder.save()?;
                 }
             }
@@ -157,7 +157,7 @@ impl Setup {
         let (on_delta, on_kafka): (Vec<_>, Vec<_>) = self
             .variants
             .iter_mut()
-            .partition(|variant| variant.transport == TransportKind::Delta);
+            .partition(|variant| variant.config.info.spec.transport() == TransportKind::Delta);
 
         let mut transports: Vec<Box<dyn Transport>> = Vec::new();
         let mut store_flags = StoreFlags::default();
@@ -202,7 +202,7 @@ impl Setup {
         }
         for variant in &mut self.variants {
             variant.config.info.environment.worker_settings =
-                launcher.worker_settings(variant.transport);
+                launcher.worker_settings(variant.config.info.spec.transport());
         }
         Ok(Connections {
             transports,
@@ -216,7 +216,7 @@ impl VariantSetup {
     /// skips this check.
     fn check_limits(&self) -> Result<(), Failure> {
         let info = &self.config.info;
-        if let Some(rows) = &info.content.rows {
+        if let Some(rows) = info.spec.rows() {
             self.args.schema.check_size_for_child(&rows.table)?;
         }
         if self.args.output.keep_data && info.origin.variant.get("tables").is_some() {
@@ -232,12 +232,12 @@ impl VariantSetup {
             }
             return Ok(());
         }
-        info.settings.check_processes(MAX_LOCAL_PROCESSES)?;
+        info.spec.check_processes(MAX_LOCAL_PROCESSES)?;
         if self.args.is_embedded() {
             self.args.storage.refuse_other_store()?;
             self.args.refuse_too_much_memory(&self.config.rates)?;
         }
-        check_open_file_limit(&info.settings)
+        check_open_file_limit(&info.spec)
     }
 }
 
@@ -305,8 +305,8 @@ impl SetupArgs {
 const MIN_FILES_PER_PROCESS: u64 = 32;
 
 /// Fails if this process may not open enough files for the producers and consumers of `run`.
-fn check_open_file_limit(run: &RunSettings) -> Result<(), Failure> {
-    let needed = MIN_FILES_PER_PROCESS * u64::from(run.producers + run.all_consumers());
+fn check_open_file_limit(spec: &RunSpec) -> Result<(), Failure> {
+    let needed = MIN_FILES_PER_PROCESS * u64::from(spec.workload.producers + spec.all_consumers());
     match getrlimit(Resource::Nofile).current {
         Some(files) if files < needed => Err(Failure::runtime(format!(
             "this process may have {files} files open, and this bench needs {needed}; raise the \

@@ -6,12 +6,13 @@ use std::collections::HashMap;
 use clap::FromArgMatches;
 
 use super::SetupArgs;
+use crate::base::exit::Failure;
 use crate::cli::declarations::declared;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::vary;
-use crate::exit::Failure;
-use crate::model::result::TransportKind;
-use crate::model::variant::{Variant, VariedOption};
+use crate::spec::TransportKind;
+use crate::spec::client::Client;
+use crate::spec::variant::{GROUP_COMMIT, Variant, VariedOption};
 
 /// The longest name of a directory that common file systems take, in bytes.
 const MAX_DIRECTORY_BYTES: usize = 255;
@@ -47,6 +48,10 @@ impl SetupArgs {
     }
 
     fn on(self, transport: TransportKind, mut variant: Variant) -> VariantArgs {
+        if self.run.client.client == Client::Deltalake {
+            // The library runs only once for both values, since it has no group commit.
+            variant = variant.without(GROUP_COMMIT);
+        }
         if self.transport.has_delta() && self.transport.has_kafka() {
             // Each transport runs only once for all values of the other's options.
             variant

@@ -2,8 +2,9 @@
 //! Python's `write_deltalake` takes another path through the library.
 
 use super::TABLE;
-use crate::model::info::RunInfo;
+use crate::spec::info::RunInfo;
 use s3mq_queue::DataCompression;
+use s3mq_queue::command::Poll;
 
 /// The program for a run with the default settings. The tests compile it.
 const TEMPLATE: &str = include_str!("deltalake_program.rs");
@@ -11,20 +12,21 @@ const TEMPLATE: &str = include_str!("deltalake_program.rs");
 pub(super) fn introduction() -> String {
     format!(
         "With the settings of this run, the program appends a message to the table {TABLE} in your \
-         BUCKET, and polls for it. It needs the crates deltalake (with its feature s3) and \
-         tokio. Python's write_deltalake takes another path through the library, so these \
+         BUCKET, and polls for it at fixed times, whereas a bench by default polls when a commit \
+         is due. It needs the crates deltalake (with its feature s3) and tokio. \
+         Python's write_deltalake takes another path through the library, so these \
          figures don't describe it."
     )
 }
 
 pub(super) fn program(info: &RunInfo) -> String {
-    // The table property can't be 0, so a run without checkpoints gets the largest interval.
-    let checkpoint_interval = match info.settings.checkpoint_interval {
-        0 => i32::MAX as u64,
-        versions => versions,
+    let checkpoint_interval = info.spec.checkpoint_interval();
+    let poll_interval = match info.spec.polling() {
+        Poll::Fixed { interval } => interval,
+        Poll::Adaptive { expected } => expected / 10,
     };
-    let poll_us = info.polling().interval().as_micros();
-    let compression = match info.content.message.data_compression {
+    let poll_us = poll_interval.as_micros();
+    let compression = match info.spec.producer_args().data_compression {
         DataCompression::Lz4 => "LZ4_RAW",
         DataCompression::Zstd => "ZSTD(Default::default())",
         DataCompression::None => "UNCOMPRESSED",
@@ -39,7 +41,7 @@ pub(super) fn program(info: &RunInfo) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::spec::tests::info_of;
 
     #[test]
     fn the_program_has_the_settings_of_the_run() {

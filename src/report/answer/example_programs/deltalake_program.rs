@@ -2,13 +2,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use deltalake::arrow::array::{BinaryArray, RecordBatch};
+use deltalake::checkpoints::create_checkpoint;
 use deltalake::kernel::{Action, DataType};
 use deltalake::logstore::object_store::ObjectStoreExt;
 use deltalake::parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use deltalake::parquet::{basic::Compression, file::properties::WriterProperties};
 use deltalake::protocol::SaveMode;
 use deltalake::writer::{DeltaWriter, RecordBatchWriter};
-use deltalake::{DeltaTableBuilder, TableProperty, ensure_table_uri, logstore};
+use deltalake::{DeltaTable, DeltaTableBuilder, TableProperty, ensure_table_uri, logstore};
 
 const TABLE: &str = "s3://BUCKET/orders";
 const CHECKPOINT_INTERVAL: u64 = 100;
@@ -21,12 +22,13 @@ fn compression() -> Compression {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = ensure_table_uri(TABLE)?;
-    let interval = CHECKPOINT_INTERVAL.to_string();
-    let mut table: deltalake::DeltaTable = DeltaTableBuilder::from_url(url)?
+    // No commit writes a checkpoint, because a task does that beside the commits.
+    let never = i32::MAX.to_string();
+    let mut table: DeltaTable = DeltaTableBuilder::from_url(url)?
         .build()?
         .create()
         .with_column("data", DataType::BINARY, true, None)
-        .with_configuration_property(TableProperty::CheckpointInterval, Some(interval))
+        .with_configuration_property(TableProperty::CheckpointInterval, Some(never))
         .with_configuration_property(TableProperty::DataSkippingNumIndexedCols, Some("0"))
         .with_configuration_property(TableProperty::EnableExpiredLogCleanup, Some("false"))
         .with_save_mode(SaveMode::Ignore)
@@ -41,15 +43,24 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut writer = RecordBatchWriter::for_table(&table)?
         .with_target_file_size(8 << 20)
         .with_writer_properties(files);
+    let mut upkeep = None;
     let messages = Arc::new(BinaryArray::from_vec(vec![b"paid"]));
     writer
         .write(RecordBatch::try_new(writer.arrow_schema(), vec![messages])?)
         .await?;
     let version = writer.flush_and_commit(&mut table).await?;
-    // Each commit makes an open table slower, so load it anew after every checkpoint.
+    // Each commit makes an open table slower, so the task also loads the table anew.
     if (version + 1).is_multiple_of(CHECKPOINT_INTERVAL) {
-        table = deltalake::DeltaTable::new(table.log_store());
-        table.load().await?;
+        let committed = table.clone();
+        upkeep = Some(tokio::spawn(async move {
+            create_checkpoint(&committed, None).await?;
+            let mut loaded = DeltaTable::new(committed.log_store());
+            loaded.load().await.map(|()| loaded)
+        }));
+    }
+    // A producer goes on committing, and takes the loaded table once the task has finished.
+    if let Some(task) = upkeep {
+        table = task.await??;
     }
 
     // A consumer polls for each log entry by its version, and reads the added files in order.

@@ -5,9 +5,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
-use crate::model::config::{CommitInterval, value_name};
-use crate::model::info::RunInfo;
-use s3mq_queue::command::SubscriptionSettings;
+use crate::spec::info::RunInfo;
+use crate::spec::options::{CommitInterval, value_name};
+use s3mq_queue::command::SubscriptionOptions;
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The types of `s3mq_queue` that the Rust program may have to import.
@@ -71,10 +71,10 @@ pub(super) fn program(info: &RunInfo, message: &Message, subscriptions: &[Subscr
 /// Adds the statement that opens the queue.
 fn add_queue(body: &mut Code, info: &RunInfo) {
     let mut options = Vec::new();
-    if !info.requests.hedging {
+    if !info.spec.hedges() {
         options.push(disabled("hedging"));
     }
-    if !info.requests.notifications {
+    if !info.spec.uses_notifications() {
         options.push(disabled("notifications"));
     }
     let queue = call(Code::new("s3mq.Queue", "Queue::builder"), &[TABLE], options);
@@ -242,8 +242,8 @@ fn disabled(name: &str) -> Code {
 
 /// The option that tells a consumer when to poll.
 fn poll_option(info: &RunInfo) -> Code {
-    let interval = Duration::from_micros((info.requests.poll_interval_ms * 1e3).round() as u64);
-    if info.polls_at_fixed_times() {
+    let interval = info.spec.polling().interval();
+    if info.spec.polls_at_fixed_times() {
         option("poll_interval", duration(interval))
     } else {
         option("commit_interval", duration(interval))
@@ -252,14 +252,16 @@ fn poll_option(info: &RunInfo) -> Code {
 
 /// The producer's commit interval, and its options that differ from their defaults.
 fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
-    let run = &info.settings;
-    let interval = match run.commit_interval {
+    let spec = &info.spec;
+    let interval = match spec.commit_interval() {
         CommitInterval::Ms(ms) => Duration::from_millis(ms),
         CommitInterval::Auto => Duration::ZERO,
     };
     let mut options = vec![option("commit_interval", duration(interval))];
-    if run.has_group_commit {
+    if spec.has_group_commit() {
         options.push(enabled("group_commit"));
+    } else if spec.group_commit_pays() {
+        options.push(disabled("group_commit"));
     }
 
     match message {
@@ -275,7 +277,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         }
     }
 
-    let compression = info.content.message.data_compression;
+    let compression = info.spec.producer_args().data_compression;
     if compression != DataCompression::None {
         let value = Code {
             python: format!("{:?}", value_name(&compression)),
@@ -283,7 +285,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         };
         options.push(option("compression", value));
     }
-    let encoding = info.content.message.data_encoding;
+    let encoding = info.spec.producer_args().data_encoding;
     if encoding != DataEncoding::Plain {
         let value = Code {
             python: format!("{:?}", value_name(&encoding)),
@@ -292,13 +294,13 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         options.push(option("encoding", value));
     }
 
-    if let Some(checkpoint_interval) = run.given_checkpoint_interval() {
+    if let Some(checkpoint_interval) = spec.given_checkpoint_interval() {
         options.push(option(
             "checkpoint_interval",
             Code::same(checkpoint_interval),
         ));
     }
-    if let Some(retention) = run.retention {
+    if let Some(retention) = spec.retention() {
         let value = Code {
             // Python refuses a small number without a unit.
             python: format!("\"{retention}s\""),
@@ -310,8 +312,8 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
 }
 
 /// Generates an option for each timing or redelivery setting that differs from its default.
-pub(super) fn subscription_options(settings: &SubscriptionSettings) -> Vec<Code> {
-    let defaults = SubscriptionSettings::default();
+pub(super) fn subscription_options(settings: &SubscriptionOptions) -> Vec<Code> {
+    let defaults = SubscriptionOptions::default();
     let mut options = Vec::new();
     if settings.ack_interval != defaults.ack_interval {
         options.push(option("ack_interval", duration(settings.ack_interval)));

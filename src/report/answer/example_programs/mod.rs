@@ -8,13 +8,12 @@ mod deltalake_program;
 mod library;
 mod shell;
 
-use crate::analysis::judge::context::RunContext;
-use crate::model::client::Client;
-use crate::model::info::RunInfo;
-use crate::model::result::StepReport;
-use crate::model::workload::RowsInfo;
+use crate::judge::run::Run;
+use crate::spec::client::Client;
+use crate::spec::info::RunInfo;
+use crate::spec::workload::RowsInfo;
 use s3mq_queue::DataEncoding;
-use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
+use s3mq_queue::command::SubscriptionOptions;
 
 /// The path of the programs' table, within the bucket that the environment names.
 const TABLE: &str = "orders";
@@ -33,13 +32,13 @@ pub(crate) struct ExamplePrograms {
 
 impl ExamplePrograms {
     /// The programs for a run; `None` for Kafka, or if the run misses the objective.
-    pub(super) fn of_run(step: &StepReport, context: &RunContext) -> Option<Self> {
-        let info = context.info_on_store.as_ref()?;
-        context.assess(step).passes().then(|| Self::new(info))
+    pub(super) fn of_run(run: &Run) -> Option<Self> {
+        let is_example = run.measured.has_store() && run.assessment.passes();
+        is_example.then(|| Self::new(&run.info))
     }
 
     fn new(info: &RunInfo) -> Self {
-        match info.settings.client {
+        match info.spec.client().unwrap_or_default() {
             Client::S3mq => {
                 let queue = QueuePrograms::new(info);
                 Self {
@@ -80,12 +79,18 @@ enum Message {
 
 impl Message {
     fn new(info: &RunInfo) -> Self {
-        let has_key = info.settings.key_count.is_some();
-        let Some(RowsInfo { table, .. }) = &info.content.rows else {
+        let has_key = info.spec.has_keys();
+        let Some(RowsInfo { table, .. }) = info.spec.rows() else {
             return Self::Bytes { has_key };
         };
         if !has_key {
             return Self::Row { key_column: None };
+        }
+
+        if let Some(column) = table.given_key().filter(|name| needs_no_quoting(name)) {
+            return Self::Row {
+                key_column: Some(column.to_owned()),
+            };
         }
 
         // The bench's own key column isn't in the user's schema, so the programs take the first of
@@ -109,15 +114,14 @@ fn needs_no_quoting(name: &str) -> bool {
 /// A subscription from which the programs receive.
 struct Subscription {
     name: String,
-    settings: SubscriptionSettings,
+    settings: SubscriptionOptions,
 }
 
 impl Subscription {
     fn all_of(info: &RunInfo) -> Vec<Self> {
-        info.settings
-            .subscription
-            .each()
-            .filter_map(|flags| flags.settings(ConsumerSettings::default()))
+        info.spec
+            .subscribed()
+            .into_iter()
             .map(|subscription| Self {
                 name: subscription.name.to_string(),
                 settings: subscription.options,
@@ -139,10 +143,10 @@ impl QueuePrograms {
         let message = Message::new(info);
         let program = library::program(info, &message, &subscriptions);
         let needs_library = subscriptions.iter().any(Subscription::needs_library)
-            || info.polls_at_fixed_times()
-            || !info.requests.notifications
-            || info.content.message.data_encoding != DataEncoding::Plain
-            || info.settings.given_checkpoint_interval().is_some();
+            || info.spec.polls_at_fixed_times()
+            || !info.spec.uses_notifications()
+            || info.spec.producer_args().data_encoding != DataEncoding::Plain
+            || info.spec.given_checkpoint_interval().is_some();
 
         Self {
             shell: shell::commands(info, &message, &subscriptions),
@@ -176,8 +180,8 @@ impl QueuePrograms {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::{info_of, rows_of};
-    use crate::model::workload::KeyColumn;
+    use crate::spec::tests::{info_of, rows_of};
+    use crate::spec::workload::KeyColumn;
 
     fn programs_for(flags: &str) -> QueuePrograms {
         QueuePrograms::new(&info_of(flags))
@@ -263,7 +267,7 @@ mod tests {
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
         let keyed = |column| {
             let mut info = info_of("--keys 5");
-            info.content.rows = Some(rows_of(column, KeyColumn::Added));
+            info.spec.queue_mut().unwrap().rows = Some(rows_of(column, KeyColumn::Added));
             QueuePrograms::new(&info)
         };
 

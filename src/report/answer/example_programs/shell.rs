@@ -1,10 +1,10 @@
 //! The example program as shell commands.
 
 use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
-use crate::model::config::{CommitInterval, value_name};
-use crate::model::info::RunInfo;
-use s3mq_queue::command::SubscriptionSettings;
-use s3mq_queue::{DataCompression, RetentionOptions};
+use crate::spec::info::RunInfo;
+use crate::spec::options::{CommitInterval, value_name};
+use s3mq_queue::DataCompression;
+use s3mq_queue::command::{RetentionOptions, SubscriptionOptions};
 
 /// The commands that send, receive and maintain the table, one on each line.
 pub(super) fn commands(
@@ -13,7 +13,7 @@ pub(super) fn commands(
     subscriptions: &[Subscription],
 ) -> String {
     let mut table_flags = format!("--lake-path {TABLE}");
-    if !info.requests.hedging {
+    if !info.spec.hedges() {
         table_flags += " --no-hedging";
     }
 
@@ -29,7 +29,7 @@ pub(super) fn commands(
     if subscriptions.is_empty() {
         lines.push(format!("s3mq receive {table_flags}"));
     }
-    if let Some(retention) = info.settings.retention {
+    if let Some(retention) = info.spec.retention() {
         let every = RetentionOptions::pause_for(retention.as_duration()).as_secs_f64();
         lines.push(format!(
             "s3mq maintain {table_flags} --retention {retention}s --every {every}s"
@@ -45,7 +45,7 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
         Message::Bytes { has_key: true } => r"printf 'ann\tpaid\n'".to_owned(),
         Message::Row { .. } => format!("cat {ROW_FILE}"),
     };
-    let interval = match info.settings.commit_interval {
+    let interval = match info.spec.commit_interval() {
         CommitInterval::Ms(ms) => format!("{ms}ms"),
         CommitInterval::Auto => "auto".to_owned(),
     };
@@ -62,10 +62,12 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
             }
         }
     }
-    if info.settings.has_group_commit {
+    if info.spec.has_group_commit() {
         command += " --group-commit";
+    } else if info.spec.group_commit_pays() {
+        command += " --group-commit=false";
     }
-    let compression = info.content.message.data_compression;
+    let compression = info.spec.producer_args().data_compression;
     if compression != DataCompression::None {
         command += &format!(" --data-compression {}", value_name(&compression));
     }
@@ -73,8 +75,8 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
 }
 
 /// The flags of `s3mq receive` for the times that differ from their defaults.
-pub(super) fn timing_flags(settings: &SubscriptionSettings) -> Vec<String> {
-    let defaults = SubscriptionSettings::default();
+pub(super) fn timing_flags(settings: &SubscriptionOptions) -> Vec<String> {
+    let defaults = SubscriptionOptions::default();
     let mut flags = Vec::new();
     if settings.lease != defaults.lease {
         flags.push(format!(" --lease-seconds {}", settings.lease.as_secs_f64()));

@@ -1,10 +1,10 @@
 //! Says what an amount of dollars is for: the billed rate, the compression and the retention.
 
-use crate::analysis::judge::context::RunContext;
+use crate::base::units::Rate;
 use crate::cost::{ClusterName, KafkaSide, PricedTraffic, Topic, retention_in_words};
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::distinct;
+use crate::judge::run::Run;
+use crate::results::result::Outcome;
+use crate::spec::variant::distinct;
 
 /// `compressed 4 to 1, kept for 7 d`.
 pub(crate) fn storage_in_words(topic: &Topic, retention_seconds: Option<f64>) -> String {
@@ -31,35 +31,35 @@ pub(crate) fn storage_on_kafka(side: &KafkaSide, rate: Rate) -> String {
 }
 
 /// The compression and the retention of a run's cost.
-pub(crate) fn storage_of_run(step: &StepReport, context: &RunContext) -> String {
-    if step.has_store() {
-        let deployment = PricedTraffic::of_run(&context.deployment, step).deployment;
+pub(crate) fn storage_of_run(run: &Run) -> String {
+    if run.measured.has_store() {
+        let deployment = PricedTraffic::of_run(&run.deployment, &run.measured).deployment;
         return storage_in_words(&deployment.topic, deployment.retention_seconds());
     }
-    let side = &context.kafka_side;
-    match side.as_sent_in(step) {
-        Some(sent) => storage_on_kafka(&sent, context.deployment.billed_rate(step.rate)),
+    let side = &run.kafka_side;
+    match side.counted_in(&run.measured) {
+        Some(sent) => storage_on_kafka(&sent, run.deployment.billed_rate(run.rate())),
         None => storage_in_words(&side.topic, side.retention_seconds),
     }
 }
 
 /// A clause on what the costs of these runs are for; `None` if no run has a cost. Beside a store,
 /// Kafka's runs are left out, because the comparison says where Kafka differs.
-pub(crate) fn cost_basis<'a>(
-    runs: impl Iterator<Item = (&'a StepReport, &'a RunContext)>,
-) -> Option<String> {
+pub(crate) fn cost_basis<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<String> {
     let mut runs: Vec<_> = runs.collect();
-    runs.retain(|(step, _)| step.verdict.outcome == Outcome::Sustained);
-    if runs.iter().any(|(step, _)| step.has_store()) {
-        runs.retain(|(step, _)| step.has_store());
+    runs.retain(|run| run.outcome() == Outcome::Sustained);
+    if runs.iter().any(|run| run.measured.has_store()) {
+        runs.retain(|run| run.measured.has_store());
     }
 
-    let lowest = runs.iter().map(|(step, _)| step.rate).min()?;
-    let rates = distinct(runs.iter().map(|(_, context)| billed_rate(lowest, context)));
-    let storages = distinct(
-        runs.iter()
-            .map(|(step, context)| storage_of_run(step, context)),
-    );
+    // The answer says elsewhere what the cost of a client that ages is for.
+    if runs.iter().any(|run| !run.measured.client.ages()) {
+        runs.retain(|run| !run.measured.client.ages());
+    }
+
+    let lowest = runs.iter().map(|run| run.rate()).min()?;
+    let rates = distinct(runs.iter().map(|run| billed_rate(lowest, run)));
+    let storages = distinct(runs.iter().map(|run| storage_of_run(run)));
     Some(match (rates.as_slice(), storages.as_slice()) {
         ([rate], [storage]) => format!("costs are for {rate}, {storage}"),
         ([rate], _) => format!("costs are for {rate}, with each run's compression and retention"),
@@ -69,8 +69,8 @@ pub(crate) fn cost_basis<'a>(
 }
 
 /// `lowest` is the lowest rate of all runs. A run below the average is billed at its own rate.
-fn billed_rate(lowest: Rate, context: &RunContext) -> String {
-    let Some(average) = context.deployment.average_rate else {
+fn billed_rate(lowest: Rate, run: &Run) -> String {
+    let Some(average) = run.deployment.average_rate else {
         return "a constant rate".to_owned();
     };
     let at_most = if lowest < average { "at most " } else { "" };

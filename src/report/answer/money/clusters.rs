@@ -1,8 +1,8 @@
 //! Describes the clusters on which Kafka's cost is estimated.
 
+use crate::base::amounts::{counted, dollars, estimated_size};
 use crate::cost::{ClusterCost, ClusterName, ClusterSetup, KafkaCost, KafkaSide};
-use crate::model::amounts::{counted, dollars, estimated_size};
-use crate::model::cost::KafkaRules;
+use crate::spec::prices::KafkaRules;
 
 /// The layout of the cluster that the options describe, and the replicas of the tuned one if it
 /// has more: `3 zones and 1 replica (3 if tuned)`.
@@ -12,6 +12,9 @@ pub(crate) fn layouts(side: &KafkaSide, cost: &KafkaCost) -> String {
         && tuned.cluster.replicas() > side.cluster.replicas()
     {
         text += &format!(" ({} if tuned)", tuned.cluster.replicas());
+    }
+    if let Some(ms) = side.batching.unusual_linger_ms() {
+        text += &format!(" at linger.ms={ms}");
     }
     text
 }

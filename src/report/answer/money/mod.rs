@@ -9,14 +9,15 @@ mod tests;
 use self::basis::{storage_in_words, storage_on_kafka};
 use super::findings::Findings;
 use super::wording::paragraph;
-use crate::analysis::judge::context::RunContext;
-use crate::analysis::judge::sweep::Sweep;
+use crate::base::amounts::dollars;
+use crate::base::units::grouped;
 use crate::cost::{
     Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD,
 };
-use crate::model::amounts::dollars;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::store::StoreKind;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::Outcome;
+use crate::spec::store::StoreKind;
 
 /// By what share the sent records may be smaller or larger than their file's, without a warning.
 const SIZE_TOLERANCE: f64 = 0.1;
@@ -28,6 +29,8 @@ pub(super) struct CostFinding {
     store_name: String,
     /// "costs" if the store was measured and charges these prices, and otherwise "would cost".
     verb: &'static str,
+    /// Whether another store was measured than the one whose prices are compared.
+    has_other_prices: bool,
     has_kafka_run: bool,
     /// Names the compared run if the table has several, as in `at 500/s, `.
     subject: String,
@@ -35,19 +38,19 @@ pub(super) struct CostFinding {
 
 impl CostFinding {
     /// Returns `None` unless the rate passed on a store, and there is a cost to compare it with.
-    pub(super) fn of_run(step: &StepReport, sweep: &Sweep) -> Option<Self> {
-        let context = &sweep.context;
-        if !context.assess(step).passes() {
+    pub(super) fn of_run(run: &Run, sweep: &Sweep) -> Option<Self> {
+        if !run.assessment.passes() {
             return None;
         }
-        let mut finding = Self::calculated(context.cost_comparison(step)?, context.price_list());
-        if context.deployment.is_billed && !context.deployment.is_on_test_server {
-            finding.store_name = context.name(step).to_owned();
+        let mut finding = Self::calculated(run.cost_comparison()?, run.price_list());
+        if run.deployment.is_billed && !run.deployment.is_on_test_server {
+            finding.store_name = run.name().to_owned();
             finding.verb = "costs";
         }
-        finding.has_kafka_run = !context.kafka_runs.is_empty();
+        finding.has_other_prices = !run.deployment.is_on_priced_store;
+        finding.has_kafka_run = !run.kafka_runs.is_empty();
         if sweep.rates.len() > 1 {
-            finding.subject = format!("at {}/s, ", step.rate.grouped());
+            finding.subject = format!("at {}/s, ", run.rate().grouped());
         }
         Some(finding)
     }
@@ -57,16 +60,10 @@ impl CostFinding {
             costs,
             store_name: store_name.to_owned(),
             verb: "would cost",
+            has_other_prices: false,
             has_kafka_run: false,
             subject: String::new(),
         }
-    }
-
-    /// Whether Kafka wins without a condition: its price was given, and the store's bill is firm.
-    pub(super) fn is_surely_lost(&self) -> bool {
-        let costs = &self.costs;
-        let is_firm = costs.kafka.given_usd.is_some() && costs.store.cost.doubts.is_empty();
-        is_firm && costs.cheaper() == Ok(Cheaper::Kafka)
     }
 
     /// Says which side is cheaper, or why that is unknown.
@@ -105,13 +102,33 @@ impl CostFinding {
                         cost.cluster.name
                     ));
                 }
+                let mut prices = String::new();
+                if self.has_other_prices {
+                    prices = format!("against {store_name}, ");
+                }
                 format!(
-                    "Kafka costs less if this topic's share of its machines and spare disk is under {}",
+                    "{prices}Kafka costs less if this topic's share of its machines and spare disk is under {}",
                     margins.join(" or ")
                 )
             }
+            Cheaper::DependsOnShare => format!(
+                "the store's {bill} is for all of its machines; share against share, it costs \
+                 less than {rival} if this topic takes under {} of them",
+                self.break_even_share()
+            ),
             Cheaper::DependsOnCluster => "which side is cheaper depends on the cluster".to_owned(),
             Cheaper::TooClose => "the costs are too close to tell which side is cheaper".to_owned(),
+        }
+    }
+
+    /// The share of the store's machines at which both sides cost the same: `49 %`.
+    pub(super) fn break_even_share(&self) -> String {
+        let percent = 100.0 * self.costs.break_even_share().unwrap_or(1.0);
+        // It is rounded down, so that "under" stays true.
+        if percent < 10.0 {
+            format!("{:.2} %", (100.0 * percent).floor() / 100.0)
+        } else {
+            format!("{} %", percent.floor())
         }
     }
 
@@ -223,6 +240,24 @@ impl CostFinding {
     }
 }
 
+/// Warns that a run has met its objective on another store than the one whose prices it shows, and
+/// says how to measure that one. Returns `None` for any other run.
+pub(super) fn other_store_clause(run: &Run) -> Option<String> {
+    let has_met = run.assessment.passes() && !run.limits().is_empty();
+    if !has_met || !run.measured.has_store() || run.deployment.is_on_priced_store {
+        return None;
+    }
+    let priced = run.price_list();
+    let mut clause = format!(
+        "the latency on {} says nothing about {priced}; run this `s3mq bench` there",
+        run.name()
+    );
+    if let Some(model) = run.deployment.priced_store.and_then(StoreKind::model) {
+        clause += &format!(", or simulate it with --store-model {model}");
+    }
+    Some(clause)
+}
+
 /// Says why no side is called cheaper, and what would allow a comparison.
 pub(super) fn obstacle_clause(obstacle: Obstacle) -> &'static str {
     match obstacle {
@@ -256,63 +291,58 @@ impl Findings {
     }
 
     /// Adds why the bytes and the cost of a sustained rate may not be what the reader expects.
-    pub(super) fn explain_cost(
-        &mut self,
-        subject: Option<&str>,
-        step: &StepReport,
-        context: &RunContext,
-    ) {
-        if step.verdict.outcome != Outcome::Sustained {
+    pub(super) fn explain_cost(&mut self, subject: Option<&str>, run: &Run) {
+        if run.outcome() != Outcome::Sustained {
             return;
         }
 
-        let mut repetition = context.deployment.topic.compression_warning.clone();
-        if step.has_store() {
-            let paced = context.deployment.paced_like(step);
-            repetition = paced.repeated_records(step.rate).or(repetition);
+        let mut repetition = run.deployment.topic.compression_warning.clone();
+        if run.measured.has_store() {
+            let paced = run.deployment.paced_like(&run.measured);
+            repetition = paced.repeated_records(run.rate()).or(repetition);
         }
         if let Some(warning) = repetition {
             self.hints.add_about(subject, warning);
         }
-        if let Some(warning) = partial_file_warning(step, context) {
+        if let Some(warning) = partial_file_warning(run) {
             self.conditions.add_about(subject, warning);
         }
-        if let Some(usd) = context.deployment.kms_usd(step) {
+        if let Some(usd) = run.deployment.kms_usd(&run.measured) {
             let hint = format!(
                 "of the cost, {} is for calls to KMS. \
                  With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
                  aws:kms:dsse can't have a bucket key",
                 dollars(usd)
             );
-            if context.shows_dollars() {
+            if run.shows_dollars {
                 self.hints.add_about(subject, hint);
             } else {
                 self.details.add_about(subject, format!("on S3, {hint}"));
             }
         }
-        if let Some(note) = average_rate_note(step, context) {
+        if let Some(note) = average_rate_note(run) {
             self.details.add_about(subject, note);
         }
 
-        self.explain_estimate(step, context);
+        self.explain_estimate(run);
     }
 
     /// Adds what the estimate of Kafka's cost assumes, if the answer shows one.
-    fn explain_estimate(&mut self, step: &StepReport, context: &RunContext) {
-        let side = match context.cost_comparison(step) {
+    fn explain_estimate(&mut self, run: &Run) {
+        let side = match run.cost_comparison() {
             Some(costs) if costs.is_fair() => Some(costs.kafka),
-            _ if step.has_store() => None,
-            _ => context.kafka_side.as_sent_in(step),
+            _ if run.measured.has_store() => None,
+            _ => run.kafka_side.counted_in(&run.measured),
         };
         let Some(side) = side.filter(|side| side.given_usd.is_none()) else {
             return;
         };
 
-        let cost = side.cost(context.deployment.billed_rate(step.rate));
+        let cost = side.cost(run.deployment.billed_rate(run.rate()));
         for estimate in cost.estimates() {
             self.details.add(clusters::with_prices(&estimate.cluster));
         }
-        if !step.has_store() {
+        if !run.measured.has_store() {
             let layout = clusters::layouts(&side, &cost);
             self.assumptions = Some(format!("Kafka's cost is an estimate for {layout} on AWS"));
         }
@@ -320,31 +350,33 @@ impl Findings {
 }
 
 /// Warns if the records that a run has sent don't stand for its whole payload file.
-fn partial_file_warning(step: &StepReport, context: &RunContext) -> Option<String> {
-    context.deployment.records?;
-    let factor = context.deployment.topic.size_factor_in(step);
+fn partial_file_warning(run: &Run) -> Option<String> {
+    run.deployment.records?;
+    let factor = run.deployment.topic.size_factor_in(&run.measured);
     if (factor - 1.0).abs() <= SIZE_TOLERANCE {
         return None;
     }
+    let mean_bytes = run.deployment.topic.message_bytes;
     Some(format!(
-        "the sent records had {:.0}% of the mean size in --payload-file, and bytes and cost are \
-         for those records; shuffle the file, or run longer",
-        100.0 * factor
+        "the sent records had {} B on average, against {} B in --payload-file, so only the cost is \
+         for the whole file; shuffle the file, or run longer",
+        grouped((factor * mean_bytes).round() as u64),
+        grouped(mean_bytes.round() as u64)
     ))
 }
 
 /// Says why the cost of a rate isn't exactly the cost at `--average-rate`; `None` if it is.
-fn average_rate_note(step: &StepReport, context: &RunContext) -> Option<String> {
-    let deployment = &context.deployment;
+fn average_rate_note(run: &Run) -> Option<String> {
+    let deployment = &run.deployment;
     let average = deployment.average_rate?;
-    if step.rate < average {
+    if run.rate() < average {
         return Some(format!(
             "this rate is below --average-rate {}, \
              so storage and cost are those of the rate itself",
             average.grouped()
         ));
     }
-    if step.rate == average || !step.has_store() {
+    if run.rate() == average || !run.measured.has_store() {
         return None;
     }
 
@@ -352,8 +384,8 @@ fn average_rate_note(step: &StepReport, context: &RunContext) -> Option<String> 
     // writes fewer files, commits become irregular, which causes more polls and conflicts. If the
     // commit interval isn't fixed, the smaller files are committed more often.
     let files_at_average = deployment.writes_per_second(average).files;
-    let files_at_peak = deployment.writes_per_second(step.rate).files;
-    if files_at_average < 0.9 * files_at_peak || context.interval_ms.is_none() {
+    let files_at_peak = deployment.writes_per_second(run.rate()).files;
+    if files_at_average < 0.9 * files_at_peak || run.info.spec.commit_interval().ms().is_none() {
         return Some(format!(
             "the average rate commits at another pace, so its requests are a rough estimate: \
              a bench at {} messages/s measures them",

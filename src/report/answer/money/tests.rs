@@ -1,17 +1,20 @@
 //! What the answer of a bench says about money.
 
 use super::*;
-use crate::analysis::answer::Answer;
-use crate::fixtures::costing;
-use crate::model::config::CommitInterval;
-use crate::model::events::Discovery;
-use crate::model::info::RunInfo;
-use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo};
-use crate::model::result::TransportKind;
-use crate::model::tests::info_of;
+use crate::cost::KafkaSide;
+use crate::fixtures::{answer_of, costing, sweep_of};
+use crate::judge::Kind;
+use crate::report::answer::Answer;
+use crate::results::events::Discovery;
+use crate::results::result::StepReport;
+use crate::spec::TransportKind;
+use crate::spec::info::RunInfo;
+use crate::spec::kafka::{BatchSample, KafkaBatches, KafkaInfo};
+use crate::spec::options::CommitInterval;
+use crate::spec::tests::info_of;
 
 fn answer(info: &RunInfo, step: &StepReport) -> Answer {
-    Answer::from_steps(&[step], &RunContext::new(info))
+    Answer::from_steps(&[step], info)
 }
 
 /// The run of a topic that was profiled.
@@ -29,7 +32,7 @@ fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
     assert!(!unasked.to_string().contains("Kafka"), "{unasked}");
     assert_eq!(
         unasked.tone(),
-        Some(crate::analysis::answer::Tone::Good),
+        Some(crate::report::answer::Tone::Good),
         "{unasked}"
     );
 
@@ -71,20 +74,21 @@ fn a_given_price_is_compared_with_the_bill() {
 
 #[test]
 fn the_store_has_to_beat_the_tuned_cluster() {
-    // 1 MiB/s to one group for a day cost $52 on the tuned cluster, and $191 on the default one.
+    // 1 MiB/s to one group for a day cost $52 on the tuned cluster, and $195 on the default one.
     for (usd, words) in [
         (40.0, "MinIO costs $12 a month less than a tuned Kafka."),
         (100.0, "depends on the cluster"),
         (
             200.0,
-            "its machines and spare disk is under $148 (tuned) or $9 (default)",
+            "its machines and spare disk is under $148 (tuned) or $5 (default)",
         ),
     ] {
-        let answer = answer(&profiled("--retention 1d"), &costing(usd));
+        let info = profiled("--retention 1d --message-size 1024");
+        let answer = answer(&info, &costing(usd));
 
         let text = answer.to_string();
         assert!(text.contains(words), "{text}");
-        assert!(text.contains("$52 (tuned) to $191 (default)"), "{text}");
+        assert!(text.contains("$52 (tuned) to $195 (default)"), "{text}");
         assert_eq!(text.contains("$447"), usd > 52.0, "{text}");
         assert_eq!(answer.costs_more(), usd > 52.0, "{text}");
     }
@@ -92,19 +96,20 @@ fn the_store_has_to_beat_the_tuned_cluster() {
 
 #[test]
 fn the_cheapest_run_on_kafka_replaces_the_estimate_from_the_stores_run() {
-    let mut context = RunContext::new(&info_of("--retention 1d"));
+    let on_store = info_of("--retention 1d --message-size 1024");
+    let mut sweep = sweep_of("", [&costing(50.0)], &on_store);
     let mut on_kafka = costing(0.0);
     on_kafka.transport = TransportKind::Kafka;
     on_kafka.producer.file_bytes = on_kafka.producer.data_bytes / 4;
     for codec in ["none", "zstd"] {
-        let mut info = info_of("--compression-ratio 4");
-        info.environment.kafka = client_with(codec);
-        context.add_kafka_run(&on_kafka, &RunContext::new(&info));
+        let mut info = info_of("--compression-ratio 4 --message-size 1024");
+        crate::spec::tests::put_on_kafka(&mut info, client_with(codec).unwrap());
+        sweep.rates[0].add_kafka_run(&Run::just_measured(&info, on_kafka.clone()));
     }
 
-    let text = Answer::from_steps(&[&costing(50.0)], &context).to_string();
+    let text = answer_of(Kind::Sweep, vec![sweep]).to_string();
 
-    assert!(text.contains("under $37 (tuned) or $2 (default)"), "{text}");
+    assert!(text.contains("under $39 (tuned) or $4 (default)"), "{text}");
     assert!(
         text.contains("On Kafka, messages are compressed 4 to 1, kept for 1 d"),
         "{text}"
@@ -118,7 +123,7 @@ fn a_run_on_kafka_is_priced_with_the_batches_of_each_cluster_at_the_average() {
     step.transport = TransportKind::Kafka;
     step.producer.file_bytes = step.producer.data_bytes / 4;
     let mut info = info_of("--message-size 1024");
-    info.environment.kafka = client_with("zstd");
+    crate::spec::tests::put_on_kafka(&mut info, client_with("zstd").unwrap());
     let samples = [(1, 1_000), (10, 1_900), (900, 92_160)];
     // The bench's header adds a quarter to each batch.
     let with_header = samples.map(|(messages, bytes)| (messages, bytes * 5 / 4));
@@ -129,12 +134,13 @@ fn a_run_on_kafka_is_priced_with_the_batches_of_each_cluster_at_the_average() {
         samples: samples.map(sample).into(),
         samples_with_header: with_header.map(sample).into(),
     });
-    let side = RunContext::new(&info).kafka_side.as_sent_in(&step).unwrap();
+    let side = KafkaSide::new(&info).counted_in(&step).unwrap();
     let ratio = |cluster, rate| side.topic_on(cluster, rate).ratio().round();
 
     assert_eq!(ratio(ClusterName::Default, step.rate), 5.0);
     assert_eq!(ratio(ClusterName::Tuned, step.rate), 10.0);
-    assert_eq!(ratio(ClusterName::Default, "50".parse().unwrap()), 1.0);
+    let of_single_messages = side.topic_on(ClusterName::Default, "50".parse().unwrap());
+    assert_eq!(of_single_messages.ratio_in_words(), "1.5 to 1");
 }
 
 fn client_with(codec: &str) -> Option<KafkaInfo> {
@@ -167,36 +173,40 @@ fn a_test_server_is_never_cheaper_than_kafka() {
 #[test]
 fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
     let usd = |info: &RunInfo, step: &StepReport| {
-        RunContext::new(info)
-            .kafka_cost(step)
+        Run::just_measured(info, step.clone())
+            .kafka_cost()
             .map(|cost| cost.range().highest.round())
     };
 
-    let mut info = info_of("--retention 1d");
+    let mut info = info_of("--retention 1d --message-size 1024");
     let mut step = costing(0.0);
-    assert_eq!(usd(&info, &step), Some(191.0));
+    assert_eq!(usd(&info, &step), Some(195.0));
 
     // Nearly all keys have nine digits.
     assert_eq!(
-        usd(&info_of("--retention 1d --keys 999999999"), &step),
-        Some(193.0)
+        usd(
+            &info_of("--retention 1d --message-size 1024 --keys 999999999"),
+            &step
+        ),
+        Some(201.0)
     );
 
     step.producer.file_bytes = step.producer.data_bytes / 2;
-    assert_eq!(usd(&info, &step), Some(191.0), "only Parquet has shrunk");
+    assert_eq!(usd(&info, &step), Some(195.0), "only Parquet has shrunk");
 
-    info.content.message.data_compression = s3mq_queue::DataCompression::Zstd;
+    info.spec.table_mut().unwrap().producer.data_compression = s3mq_queue::DataCompression::Zstd;
     info.compression.sampled_compression_ratio = Some(2.0);
-    assert_eq!(usd(&info, &step), Some(96.0));
+    assert_eq!(usd(&info, &step), Some(98.0));
 
     info.pricing.average_rate = "512".parse().ok();
-    assert_eq!(usd(&info, &step), Some(48.0));
+    assert_eq!(usd(&info, &step), Some(49.0));
 
     // Older results don't have what Kafka's client made of the bytes.
     step.transport = TransportKind::Kafka;
     step.producer.file_bytes = 0;
-    for (codec, estimate) in [("none", Some(96.0)), ("zstd", None)] {
-        info.environment.kafka = client_with(codec);
+    info.price_basis.kafka_prices.retention_days = Some(1.0);
+    for (codec, estimate) in [("none", Some(98.0)), ("zstd", None)] {
+        crate::spec::tests::put_on_kafka(&mut info, client_with(codec).unwrap());
         assert_eq!(usd(&info, &step), estimate, "{codec}");
     }
 }
@@ -282,7 +292,7 @@ fn a_limit_that_only_the_polls_may_exceed_is_undecided_and_does_not_pass() {
         let answer = answer(&info, &notified());
         assert_eq!(answer.mark(), mark, "{answer}");
         assert_eq!(
-            RunContext::new(&info).assess(&notified()).passes(),
+            Run::just_measured(&info, notified()).assessment.passes(),
             mark == '✓'
         );
         assert!(answer.to_string().contains("--poll adaptive"), "{answer}");

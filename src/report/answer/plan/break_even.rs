@@ -1,10 +1,10 @@
 //! The rate from which the store is cheaper than a cluster, and what may be said about it.
 
 use super::PlannedRate;
-use crate::analysis::answer::money::clusters;
+use crate::base::units::Rate;
 use crate::cost::plan::{Crossing, MAX_BYTES_PER_SECOND};
 use crate::cost::{Cheaper, ClusterSetup};
-use crate::model::units::Rate;
+use crate::report::answer::money::clusters;
 
 impl PlannedRate<'_> {
     /// The break-even with a cluster, if the answer may name it.

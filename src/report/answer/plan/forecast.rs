@@ -1,8 +1,8 @@
 //! What a plan can tell about the objective before anything is measured.
 
-use crate::analysis::judge::assessment::Decision;
 use crate::cost::plan::{Plan, RatePlan};
-use crate::model::assertion::Assertion;
+use crate::judge::assessment::Decision;
+use crate::spec::assertion::Assertion;
 
 /// Whether a plan can meet a limit. The variants are ordered from the worst news to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]

@@ -2,10 +2,10 @@
 
 use super::forecast::Forecast;
 use super::{PlanAnswer, PlannedRate};
-use crate::analysis::answer::wording::sentence;
-use crate::analysis::judge::assessment::Decision;
+use crate::base::amounts::{dollars, dollars_between};
 use crate::cost::{Cheaper, KafkaCost};
-use crate::model::amounts::{dollars, dollars_between};
+use crate::judge::assessment::Decision;
+use crate::report::answer::wording::sentence;
 
 impl PlanAnswer<'_> {
     pub(crate) fn headline(&self) -> String {
@@ -79,6 +79,11 @@ impl PlannedRate<'_> {
             Cheaper::Kafka => format!(
                 "if you already run Kafka, this topic is cheaper there: {any_cluster} a month, \
                  against {bill} on {store}"
+            ),
+            Cheaper::DependsOnShare => format!(
+                "the store is cheaper if this topic takes under {} of its machines: all of them \
+                 cost {bill} a month, against {lowest} for the topic's share of {rival}",
+                self.finding().break_even_share()
             ),
             Cheaper::DependsOnCluster if costs.is_best_cluster_cheaper() => format!(
                 "if you already run {rival}, this topic is cheaper there: {lowest} a month, \

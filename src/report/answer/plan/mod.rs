@@ -11,10 +11,10 @@ mod tables;
 use self::forecast::Forecast;
 use super::wording::mark;
 use super::{Table, Tone};
-use crate::analysis::judge::assessment::Decision;
 use crate::cost::plan::Plan;
-use crate::model::assertion::Assertion;
-use crate::model::variant::CLIENT;
+use crate::judge::assessment::Decision;
+use crate::spec::assertion::Assertion;
+use crate::spec::variant::CLIENT;
 
 pub(crate) use rate::PlannedRate;
 

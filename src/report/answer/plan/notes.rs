@@ -3,12 +3,13 @@
 
 use super::forecast::Reach;
 use super::{PlanAnswer, PlannedRate};
-use crate::analysis::answer::finding_list::FindingList;
-use crate::analysis::answer::money::{clusters, obstacle_clause};
-use crate::analysis::answer::wording::{listed, paragraph, sentence};
+use crate::base::amounts::latency;
+use crate::base::amounts::listed;
 use crate::cost::{Cheaper, PriceOrigin};
-use crate::model::amounts::latency;
-use crate::model::variant::distinct;
+use crate::report::answer::finding_list::FindingList;
+use crate::report::answer::money::{clusters, obstacle_clause};
+use crate::report::answer::wording::{paragraph, sentence};
+use crate::spec::variant::distinct;
 
 const COMPRESSION_MAY_DECIDE: &str = "compression may change the winner";
 const A_WEEK_DECIDES: &str = "with --retention 7d, the answer changes";

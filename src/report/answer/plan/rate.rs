@@ -1,15 +1,15 @@
 //! One planned rate of one variant, and what may be said about it.
 
 use super::forecast::Reach;
-use crate::analysis::answer::money::CostFinding;
-use crate::analysis::answer::money::basis::storage_in_words;
-use crate::analysis::answer::setting::roles_in_words;
-use crate::analysis::judge::assessment::Decision;
-use crate::analysis::judge::workload::Workload;
 use crate::cost::Cheaper;
 use crate::cost::plan::{Plan, RatePlan};
-use crate::model::assertion::Assertion;
-use crate::model::variant::COMMIT_INTERVAL;
+use crate::judge::assessment::Decision;
+use crate::judge::workload::Workload;
+use crate::report::answer::money::CostFinding;
+use crate::report::answer::money::basis::storage_in_words;
+use crate::report::answer::setting::roles_in_words;
+use crate::spec::assertion::Assertion;
+use crate::spec::variant::COMMIT_INTERVAL;
 
 #[derive(Clone, Copy)]
 pub(crate) struct PlannedRate<'a> {
@@ -88,7 +88,7 @@ impl<'a> PlannedRate<'a> {
     /// The messages and the processes, as a clause.
     pub(super) fn workload(self) -> String {
         let info = &self.plan.info;
-        let workload = Workload::in_words(&[&Workload::planned(info)]);
+        let workload = Workload::in_words(&[Workload::planned(info)]);
         format!("{workload}; {}", roles_in_words(info))
     }
 }

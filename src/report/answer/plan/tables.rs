@@ -1,10 +1,10 @@
 //! The table of a plan's answer, which has the store and Kafka beside each other.
 
 use super::PlannedRate;
-use crate::analysis::answer::table::{Detail, Row, Table};
+use crate::base::amounts::{dollars, dollars_between};
 use crate::cost::{Cheaper, ClusterName};
-use crate::model::amounts::{dollars, dollars_between};
-use crate::model::variant::{GROUP_COMMIT, distinct, sort_by_variant, varied_names};
+use crate::report::answer::table::{Detail, Row, Table};
+use crate::spec::variant::{GROUP_COMMIT, distinct, sort_by_variant, varied_names};
 
 /// The cells of one side.
 #[derive(Default)]
@@ -77,7 +77,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
     let has_average = all.iter().any(|planned| planned.is_billed_at_average());
     let group_commits = distinct(
         all.iter()
-            .map(|planned| planned.plan.info.settings.has_group_commit),
+            .map(|planned| planned.plan.info.spec.has_group_commit()),
     );
     let shows_group_commit = group_commits.len() > 1 && !names.contains(&GROUP_COMMIT);
     let mut sorted = all.to_vec();
@@ -92,7 +92,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
         if shows_group_commit {
             row.push(
                 GROUP_COMMIT,
-                planned.plan.info.settings.has_group_commit.to_string(),
+                planned.plan.info.spec.has_group_commit().to_string(),
             );
         }
         row.push_rate(planned.rate.rate);
@@ -128,6 +128,7 @@ fn cheaper_cell(planned: PlannedRate) -> &'static str {
         Some(Cheaper::Kafka) if planned.rate.costs.kafka.given_usd.is_some() => "the broker",
         Some(Cheaper::Kafka) => "Kafka, before machines",
         Some(Cheaper::DependsOnCluster) => "depends on the cluster",
+        Some(Cheaper::DependsOnShare) => "depends on the share",
         Some(Cheaper::TooClose) => "too close to tell",
     }
 }

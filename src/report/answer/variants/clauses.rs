@@ -1,26 +1,28 @@
 //! The clauses in the headline of a bench with several variants.
 
-use crate::analysis::answer::verdict::SLOW_HANDLERS;
-use crate::analysis::answer::wording::{is_or_may_be, listed, maybe, verb};
-use crate::analysis::judge::assessment::{Decision, RunVerdict};
-use crate::analysis::judge::contest::Contest;
-use crate::analysis::judge::difference::Difference;
-use crate::analysis::judge::sweep::Sweep;
-use crate::model::figure::Figure;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
-use crate::model::variant::{CLIENT, COMMIT_INTERVAL, TRANSPORT, distinct};
+use crate::base::amounts::listed;
+use crate::base::units::Rate;
+use crate::judge::assessment::{Decision, RunVerdict};
+use crate::judge::contest::Contest;
+use crate::judge::difference::Difference;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::report::answer::verdict::SLOW_HANDLERS;
+use crate::report::answer::wording::{is_or_may_be, maybe, verb};
+use crate::results::result::Outcome;
+use crate::spec::figure::Figure;
+use crate::spec::variant::{CLIENT, COMMIT_INTERVAL, TRANSPORT, distinct};
 
 /// A headline lists at most this many cases. If there are more, only the table has them all.
 const MAX_LISTED: usize = 3;
 
 /// What the headline calls the variants of a sweep's bench.
 fn noun_for(sweep: &Sweep) -> &'static str {
-    if sweep.context.variant.has_only(COMMIT_INTERVAL) {
+    if sweep.variant.has_only(COMMIT_INTERVAL) {
         "interval"
-    } else if sweep.context.variant.without(TRANSPORT).has_only(CLIENT) {
+    } else if sweep.variant.without(TRANSPORT).has_only(CLIENT) {
         "client"
-    } else if sweep.context.variant.get(TRANSPORT).is_some() {
+    } else if sweep.variant.get(TRANSPORT).is_some() {
         // Kafka's variants are only a reference, and aren't ranked.
         "variant of the store"
     } else {
@@ -40,11 +42,6 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         return cheapest_clause(contests, sweeps);
     }
 
-    let noun = if contests[0].workload.has_only(CLIENT) {
-        "client"
-    } else {
-        "workload"
-    };
     let objective = objective_name(contests, sweeps);
     let decision = worst_decision(contests);
     let mut worst: Vec<_> = contests.iter().collect();
@@ -58,9 +55,9 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         let rate = highest_common_rate(contests).grouped();
         let goal = format!("{meets} {objective} at {rate} messages/s");
         if contests.iter().any(|contest| contest.alternatives > 1) {
-            return format!("every {noun} has a variant that {goal}");
+            return format!("every workload has a variant that {goal}");
         }
-        return format!("every {noun} {goal}");
+        return format!("every workload {goal}");
     }
 
     let count = distinct(worst.iter().map(|contest| &contest.workload)).len();
@@ -69,8 +66,8 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
     let misses_limit = worst[0].entrants.iter().any(|&index| {
         let sweep = &sweeps[index];
         sweep
-            .step(worst[0].rate)
-            .is_some_and(|step| sweep.context.assess(step).worst_failure().is_some())
+            .run_at(worst[0].rate)
+            .is_some_and(|run| run.assessment.worst_failure().is_some())
     });
     let outcome = match (misses_limit, decision) {
         (true, Decision::Missed) => format!("{objective} is missed"),
@@ -81,7 +78,7 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
     if count == 1 {
         return format!("{outcome} with {first}");
     }
-    format!("{outcome} for {count} of {workloads} {noun}s, first with {first}")
+    format!("{outcome} for {count} of {workloads} workloads, first with {first}")
 }
 
 fn worst_decision(contests: &[Contest]) -> Decision {
@@ -115,7 +112,7 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     let goal = goal_phrase(contests, sweeps);
     let first = &sweeps[contests[0].entrants[0]];
     let noun = noun_for(first);
-    let best = first.context.word_for_winner();
+    let best = first.info().word_for_winner();
     if contests.iter().all(|contest| contest.winner.is_none()) {
         let lowest = contests[0].rate.grouped();
         let above = if contests.len() > 1 { " or above" } else { "" };
@@ -176,8 +173,8 @@ fn objective_name(contests: &[Contest], sweeps: &[Sweep]) -> String {
         let sweep = &sweeps[contest.entrants[0]];
         names.push(
             sweep
-                .step(contest.rate)
-                .and_then(|step| sweep.context.objective_name(step)),
+                .run_at(contest.rate)
+                .and_then(|run| run.objective_name()),
         );
     }
     names.dedup();
@@ -191,17 +188,17 @@ fn objective_name(contests: &[Contest], sweeps: &[Sweep]) -> String {
 /// and 250,000 messages/s (the highest rate tried) with 1000 ms`.
 pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
     let first = sweeps[0];
-    let clients = distinct(sweeps.iter().map(|sweep| sweep.first().client));
+    let clients = distinct(sweeps.iter().map(|sweep| sweep.first().measured.client));
     let store = if clients.len() == 1 {
-        first.context.subject(first.first())
+        first.first().subject()
     } else {
-        first.context.name(first.first()).to_owned()
+        first.first().name().to_owned()
     };
 
     let mut decision = Decision::Met;
     for sweep in sweeps {
         // The lowest rate counts even if it fails, since the clause then claims that none passes.
-        let mut claimed = sweep.steps().take(count_sustained(sweep).max(1));
+        let mut claimed = sweep.runs().take(count_sustained(sweep).max(1));
         if claimed.any(is_undecided) {
             decision = Decision::Undecided;
         }
@@ -210,17 +207,17 @@ pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
     format!("{store} {sustains} {}", sustained_rates(sweeps))
 }
 
-fn is_undecided(step: &StepReport) -> bool {
-    matches!(RunVerdict::of(step), RunVerdict::Undecided(_))
+fn is_undecided(run: &Run) -> bool {
+    matches!(run.verdict, RunVerdict::Undecided(_))
 }
 
-fn has_kept_up(step: &StepReport) -> bool {
-    step.verdict.outcome == Outcome::Sustained
+fn has_kept_up(run: &Run) -> bool {
+    run.outcome() == Outcome::Sustained
 }
 
 /// The number of rates before the first one that fell behind.
 fn count_sustained(sweep: &Sweep) -> usize {
-    sweep.steps().take_while(|step| has_kept_up(step)).count()
+    sweep.runs().take_while(|run| has_kept_up(run)).count()
 }
 
 /// Lists the sustained rates with their variants. If that list would be hard to read, names only
@@ -239,7 +236,7 @@ fn sustained_rates(sweeps: &[&Sweep]) -> String {
             noun_for(sweeps[0])
         );
     }
-    if groups.len() > MAX_LISTED || sweeps[0].context.variant.options.len() > 1 {
+    if groups.len() > MAX_LISTED || sweeps[0].variant.options.len() > 1 {
         let mut ranked = sweeps.to_vec();
         ranked.sort_by_key(|sweep| count_sustained(sweep));
         return format!(
@@ -266,18 +263,18 @@ fn sustained_rates(sweeps: &[&Sweep]) -> String {
 
 /// The highest rate up to which a sweep sustains all rates, in words. The objective doesn't count.
 fn sustained_rate(sweep: &Sweep) -> String {
-    let rate = match sweep.steps().take(count_sustained(sweep)).last() {
-        Some(highest) => format!("{} messages/s", highest.rate.grouped()),
-        None if sweep.steps().any(has_kept_up) => "only higher rates".to_owned(),
+    let rate = match sweep.runs().take(count_sustained(sweep)).last() {
+        Some(highest) => format!("{} messages/s", highest.rate().grouped()),
+        None if sweep.runs().any(has_kept_up) => "only higher rates".to_owned(),
         None => "no rate".to_owned(),
     };
 
-    match sweep.steps().nth(count_sustained(sweep)) {
+    match sweep.runs().nth(count_sustained(sweep)) {
         Some(failed) if is_undecided(failed) => {
-            format!("{rate} ({} is undecided)", failed.rate.grouped())
+            format!("{rate} ({} is undecided)", failed.rate().grouped())
         }
-        Some(failed) if sweep.context.assess(failed).has_slow_handlers() => {
-            format!("{rate} ({SLOW_HANDLERS} {})", failed.rate.grouped())
+        Some(failed) if failed.assessment.has_slow_handlers() => {
+            format!("{rate} ({SLOW_HANDLERS} {})", failed.rate().grouped())
         }
         None if sweep.rates.len() > 1 => format!("{rate} (the highest rate tried)"),
         _ => rate,
@@ -289,7 +286,7 @@ pub(super) fn difference_clauses(sweeps: &[&Sweep], rate: Rate) -> Vec<String> {
     let find = |figure| Difference::find(figure, sweeps, rate);
     let mut differences =
         Vec::from_iter(find(Figure::Percentile(99.0)).or(find(Figure::Percentile(50.0))));
-    if sweeps[0].context.shows_dollars() {
+    if sweeps[0].first().shows_dollars {
         differences.extend(find(Figure::Cost));
     }
 

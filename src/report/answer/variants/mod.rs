@@ -3,14 +3,15 @@
 mod clauses;
 
 use self::clauses::{difference_clauses, objective_clause, sustained_clause};
+use super::choice::{clients_clause, kafka_clause};
 use super::explain::{Focus, Relevance, store_conditions};
 use super::finding_list::Subject;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
-use crate::analysis::answer::example_programs::ExamplePrograms;
-use crate::analysis::judge::contest::Contest;
-use crate::analysis::judge::sweep::Sweep;
+use crate::judge::conclusion::Conclusion;
+use crate::judge::sweep::Sweep;
+use crate::report::answer::example_programs::ExamplePrograms;
 
 /// With more variants, only the chosen one has key figures. The tables have all variants.
 const MAX_VARIANTS_WITH_FIGURES: usize = 2;
@@ -18,19 +19,30 @@ const MAX_VARIANTS_WITH_FIGURES: usize = 2;
 impl Body {
     /// Says up to which rate each variant is sustained. With an objective, the answer first says
     /// which variants meet it. `chosen` is on the variant that a reader would choose.
-    pub(super) fn of_variants(chosen: &Focus, sweeps: &[Sweep], contests: &[Contest]) -> Self {
-        let context = &chosen.sweep.context;
+    pub(super) fn of_variants(chosen: &Focus, sweeps: &[Sweep], conclusion: &Conclusion) -> Self {
+        let contests = &conclusion.contests;
         let gated: Vec<_> = sweeps
             .iter()
-            .filter(|sweep| sweep.context.variant.is_gated())
+            .filter(|sweep| sweep.variant.is_gated())
             .collect();
 
         let mut body = Self::default();
-        if context.objective.is_empty() {
+        if chosen.shown.objective.is_empty() {
             body.verdict = sustained_clause(&gated);
         } else {
             body.verdict = objective_clause(contests, sweeps);
-            body.facts.push(sustained_clause(&gated));
+            if let Some(choice) = &conclusion.choice {
+                if let Some(clause) = clients_clause(choice, sweeps, contests) {
+                    body.verdict = clause;
+                }
+                if let Some(clause) = kafka_clause(choice, sweeps) {
+                    body.verdict += &format!("; {clause}");
+                }
+            }
+            // With one rate, the table of the candidates has all that this clause would say.
+            if conclusion.choice.is_none() || contests.len() > 1 {
+                body.facts.push(sustained_clause(&gated));
+            }
             for contest in contests {
                 body.findings
                     .add_rivals(&Subject::default().at(contest.rate), contest, sweeps);
@@ -40,11 +52,11 @@ impl Body {
                 .iter()
                 .all(|contest| contest.workload == contests[0].workload)
             {
-                body.example_programs = ExamplePrograms::of_run(chosen.shown, context);
+                body.example_programs = ExamplePrograms::of_run(chosen.shown);
             }
         }
         // The short answer has room for one difference.
-        let mut differences = difference_clauses(&gated, chosen.shown.rate).into_iter();
+        let mut differences = difference_clauses(&gated, chosen.shown.rate()).into_iter();
         body.comparison = differences.next();
         for clause in differences {
             body.findings.details.add(clause);
@@ -55,11 +67,11 @@ impl Body {
         let mut chosen_first: Vec<_> = sweeps.iter().collect();
         chosen_first.sort_by_key(|sweep| sweep.name != chosen.sweep.name);
         for sweep in chosen_first {
-            for condition in store_conditions(&sweep.context) {
+            for condition in store_conditions(sweep.info()) {
                 body.findings.conditions.add(condition);
             }
             // The variants are compared at each rate, so the doubts of each rate matter.
-            let focus = Focus::on(sweep, sweep.deciding_step());
+            let focus = Focus::on(sweep, sweep.deciding_run());
             focus.explain_with(&mut body.findings, Relevance::Deciding);
         }
         body
@@ -67,13 +79,13 @@ impl Body {
 
     /// Adds the key figures of the chosen rate, and compares the chosen variant with a broker.
     fn show_figures_of(&mut self, chosen: &Focus, sweeps: &[Sweep]) {
-        let rate = chosen.shown.rate;
+        let rate = chosen.shown.rate();
         let mut focuses = Vec::new();
         let mut runs = Vec::new();
         for sweep in sweeps {
-            if let Some(step) = sweep.step(rate) {
-                focuses.push(Focus::on(sweep, step));
-                runs.push((step, &sweep.context));
+            if let Some(run) = sweep.run_at(rate) {
+                focuses.push(Focus::on(sweep, run));
+                runs.push(run);
             }
         }
         if focuses.len() > MAX_VARIANTS_WITH_FIGURES {
@@ -88,7 +100,7 @@ impl Body {
             .details
             .add(format!("the key figures are those of {rate} messages/s"));
         findings.costs = CostFinding::of_run(chosen.shown, chosen.sweep);
-        if findings.costs.is_some() && !chosen.shown.client.ages() {
+        if findings.costs.is_some() && !chosen.shown.measured.client.ages() {
             let name = &chosen.sweep.name;
             findings
                 .conditions
@@ -99,13 +111,12 @@ impl Body {
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::answer::Answer;
-    use crate::analysis::judge::context::RunContext;
-    use crate::analysis::judge::result_set::Kind;
+    use crate::base::units::Rate;
     use crate::fixtures::{answer_of, costing, sweep_of};
-    use crate::model::result::{Outcome, StepReport};
-    use crate::model::units::Rate;
-    use crate::model::variant::{COMMIT_INTERVAL, Variant, VariedOption};
+    use crate::judge::result_set::Kind;
+    use crate::report::answer::Answer;
+    use crate::results::result::{Outcome, StepReport};
+    use crate::spec::variant::{COMMIT_INTERVAL, VariedOption};
     use Outcome::{Degrading, Sustained};
 
     /// The rates 1, 2 and so on, each with its outcome and its dollars a month.
@@ -121,14 +132,14 @@ mod tests {
     }
 
     fn answer(objective: &[&str], short: &[StepReport], long: &[StepReport]) -> Answer {
-        let contexts = ["100ms", "1s"].map(|interval| RunContext {
-            objective: objective.iter().map(|text| text.parse().unwrap()).collect(),
-            variant: Variant::default().with(VariedOption::new(COMMIT_INTERVAL, interval)),
-            ..RunContext::default()
+        let infos = ["100ms", "1s"].map(|interval| {
+            let mut info = crate::fixtures::info_with_objective(objective);
+            info.origin.variant.options = vec![VariedOption::new(COMMIT_INTERVAL, interval)];
+            info
         });
         let sweeps = vec![
-            sweep_of("100 ms", short, &contexts[0]),
-            sweep_of("1000 ms", long, &contexts[1]),
+            sweep_of("100 ms", short, &infos[0]),
+            sweep_of("1000 ms", long, &infos[1]),
         ];
         answer_of(Kind::Variants, sweeps)
     }

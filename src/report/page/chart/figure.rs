@@ -6,12 +6,12 @@ use super::Chart;
 use super::canvas::Canvas;
 use super::legend::SYMBOL_WIDTH;
 use super::plot::Plot;
-use crate::output::page::axis::number;
-use crate::output::page::caption::Caption;
+use crate::report::page::axis::number;
+use crate::report::page::caption::Caption;
 
 impl Chart {
     /// The chart as a part of the page. `caption` is for the picture that a reader can save.
-    pub(in crate::output::page) fn draw(&self, caption: &Caption) -> Markup {
+    pub(in crate::report::page) fn draw(&self, caption: &Caption) -> Markup {
         let plot = Plot::new(self, Canvas::Page);
         html! {
             figure.chart {

@@ -7,7 +7,7 @@ use super::canvas::{PLOT_HEIGHT, Point};
 use super::plot::Plot;
 use super::symbols::with_halo;
 use super::{Chart, Dash, Line, text};
-use crate::model::amounts::latency;
+use crate::base::amounts::latency;
 
 const FONT_SIZE: f64 = 13.0;
 const LABEL_HEIGHT: f64 = 16.0;

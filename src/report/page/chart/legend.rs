@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::symbols::Pen;
 use super::{Chart, PinKind, Quality};
-use crate::output::page::palette::{Ink, SOFT_TEXT};
+use crate::report::page::palette::{Ink, SOFT_TEXT};
 
 /// The width of an entry's symbol, in pixels.
 pub(super) const SYMBOL_WIDTH: f64 = 40.0;
@@ -36,7 +36,10 @@ impl Chart {
         let mut entries = Vec::new();
         for line in self.visible_lines() {
             let pen = self.pen(line);
-            let symbol = html! { (pen.stroke("M-19 0H19")) (pen.marker(Quality::Firm)) };
+            let symbol = html! {
+                @if !self.has_only_markers { (pen.stroke("M-19 0H19")) }
+                (pen.marker(Quality::Firm))
+            };
             add(&mut entries, symbol, line.legend_name());
         }
         entries

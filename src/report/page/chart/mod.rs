@@ -16,15 +16,14 @@ mod range;
 mod symbols;
 mod text;
 
-use crate::analysis::RunVerdict;
 use std::fmt::Display;
 
 use strum::IntoStaticStr;
 
 use super::axis::{Scale, number};
 use super::palette::{Ink, LINES};
-use crate::analysis::Sweep;
-use crate::model::amounts::dollars;
+use crate::base::amounts::dollars;
+use crate::judge::{RunVerdict, Sweep};
 use range::Range;
 
 /// The number of colours available for the stores, clusters or runs that are compared.
@@ -57,6 +56,8 @@ pub(super) struct Chart {
     pub(super) ranges: Vec<Range>,
     /// Whether lines are drawn across missing values.
     pub(super) joins_gaps: bool,
+    /// Whether only the markers are drawn, because nothing lies between the places.
+    pub(super) has_only_markers: bool,
     /// Whether the values come from a formula. Markers would look like measurements, so a line has
     /// only one, at its end, which ties it to the legend.
     pub(super) is_calculated: bool,

@@ -7,9 +7,9 @@ use super::canvas::{Canvas, PLOT_HEIGHT};
 use super::legend::{Entry, SYMBOL_WIDTH};
 use super::plot::Plot;
 use super::{Chart, text};
-use crate::output::page::caption::Caption;
-use crate::output::page::palette::{BACKGROUND, GRID, Ink, SOFT_TEXT, TEXT, dark_chart_css};
-use crate::output::page::prose::plain;
+use crate::report::page::caption::Caption;
+use crate::report::page::palette::{BACKGROUND, GRID, Ink, SOFT_TEXT, TEXT, dark_chart_css};
+use crate::report::page::prose::plain;
 
 const WIDTH: f64 = 800.0;
 const MARGIN: f64 = 24.0;
@@ -28,7 +28,7 @@ const LEADING: f64 = 1.5;
 
 impl Chart {
     /// The text of the SVG file.
-    pub(in crate::output::page) fn picture(&self, caption: &Caption) -> String {
+    pub(in crate::report::page) fn picture(&self, caption: &Caption) -> String {
         let mut sheet = Sheet {
             parts: Vec::new(),
             bottom: 40.0,

@@ -6,8 +6,8 @@ use super::canvas::{Canvas, Point};
 use super::labels::latency_labels;
 use super::symbols::with_halo;
 use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
-use crate::output::page::axis::{Axis, Scale};
-use crate::output::page::palette::{GRID, LINES, SOFT_TEXT, TEXT};
+use crate::report::page::axis::{Axis, Scale};
+use crate::report::page::palette::{GRID, LINES, SOFT_TEXT, TEXT};
 
 /// Beyond these positions, a label must be aligned inwards to stay within the chart.
 const NEAR_LEFT_EDGE: f64 = 10.0;
@@ -212,7 +212,7 @@ impl<'a> Plot<'a> {
         let is_gap = |bar: &Option<Bar>| bar.as_ref().is_none_or(|bar| bar.is_open);
         let areas = html! {
             @for closed_bars in bars.split(is_gap) {
-                @if closed_bars.len() > 1 {
+                @if closed_bars.len() > 1 && !self.chart.has_only_markers {
                     polygon points=(outline(closed_bars, self.canvas)) {}
                 }
             }
@@ -267,7 +267,9 @@ impl<'a> Plot<'a> {
         let first = pen.number * stride.div_ceil(self.chart.lines.len()) % stride;
         html! {
             g.series data-name=(line.legend_name()) {
-                (self.canvas.stretched(pen.stroke(&self.path_through(line, &points))))
+                @if !self.chart.has_only_markers {
+                    (self.canvas.stretched(pen.stroke(&self.path_through(line, &points))))
+                }
                 @for marker in markers.into_iter().skip(first).step_by(stride) {
                     (marker)
                 }

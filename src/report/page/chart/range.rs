@@ -4,13 +4,13 @@ use maud::{Markup, html};
 
 use super::plot::Plot;
 use super::{Chart, Dash, GREY, Line};
-use crate::model::variant::distinct;
+use crate::spec::variant::distinct;
 
 /// A reader couldn't tell more lines apart.
 const MAX_LINES: usize = 8;
 
 /// The area between two lines of a chart, given by their indexes.
-pub(in crate::output::page) struct Range {
+pub(in crate::report::page) struct Range {
     highest: usize,
     lowest: usize,
 }
@@ -18,7 +18,7 @@ pub(in crate::output::page) struct Range {
 impl Chart {
     /// If there are too many lines, draws only the highest and the lowest value of each set of
     /// runs. If there are too many sets for that too, one range stands for all runs.
-    pub(in crate::output::page) fn summarize_if_crowded(&mut self) {
+    pub(in crate::report::page) fn summarize_if_crowded(&mut self) {
         if self.lines.len() <= MAX_LINES {
             return;
         }

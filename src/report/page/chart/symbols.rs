@@ -4,8 +4,8 @@
 use maud::{Markup, html};
 
 use super::{COLOURS, Chart, Dash, GREY, Line, PinKind, Quality};
-use crate::analysis::RunVerdict;
-use crate::output::page::palette::{BACKGROUND, BAD, GOOD, Ink, LINES, SOFT_TEXT};
+use crate::judge::RunVerdict;
+use crate::report::page::palette::{BACKGROUND, BAD, GOOD, Ink, LINES, SOFT_TEXT};
 
 /// The outlines of markers: a circle, a triangle, a square, a diamond, an inverted triangle, a
 /// star, an hourglass and a bar.
@@ -37,7 +37,8 @@ impl Chart {
     pub(super) fn pen(&self, line: &Line) -> Pen {
         let mut names = Vec::new();
         for other in &self.lines {
-            if other.dash == line.dash && !names.contains(&other.legend_name()) {
+            let looks_alike = self.has_only_markers || other.dash == line.dash;
+            if looks_alike && !names.contains(&other.legend_name()) {
                 names.push(other.legend_name());
             }
         }

@@ -22,8 +22,8 @@ use hdrhistogram::serialization::interval_log::IntervalLogHistogram;
 use serde_json::Value;
 use strum::VariantArray;
 
-use crate::measure::{Latencies, Stage};
-use crate::model::result::FormatError;
+use crate::base::measure::{Latencies, Stage};
+use crate::results::result::FormatError;
 
 pub(crate) use sum::{HlogSum, SumError, latencies_of_log};
 pub(crate) use writer::{Hlog, HlogRun};

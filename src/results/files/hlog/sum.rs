@@ -12,12 +12,12 @@ use super::{
     CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RunFields, UNIT, parse_run_line,
     read_run_comment, tag_order,
 };
-use crate::measure::{Latencies, Pacing, Sections};
-use crate::model::client::Client;
-use crate::model::config::CommitInterval;
-use crate::model::info::option_of_setting;
-use crate::model::result::{FORMAT_FIELD, readable_format};
-use crate::model::store::comparable_header;
+use crate::base::measure::{Latencies, Pacing, Sections};
+use crate::results::result::{FORMAT_FIELD, readable_format};
+use crate::spec::client::Client;
+use crate::spec::info::option_of_setting;
+use crate::spec::options::CommitInterval;
+use crate::spec::store::comparable_header;
 
 /// Why a log can't be added to a sum. `log` and `earlier_log` are the names of logs.
 #[derive(Debug, thiserror::Error)]

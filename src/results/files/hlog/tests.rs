@@ -1,5 +1,5 @@
 use super::*;
-use crate::measure::{Meter, Sample};
+use crate::base::measure::{Meter, Sample};
 
 /// Writes a log of two intervals, each with half of these latencies. Returns the log, and the sum
 /// of its intervals.

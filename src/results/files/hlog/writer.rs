@@ -15,9 +15,9 @@ use super::{
     CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RUN_PREFIX, UNIT, parse_run_line,
     tag_order,
 };
-use crate::measure::{Latencies, Sample, Stage};
-use crate::model::client::Client;
-use crate::model::config::{CommitInterval, PollPolicy};
+use crate::base::measure::{Latencies, Sample, Stage};
+use crate::spec::client::Client;
+use crate::spec::options::{CommitInterval, PollPolicy};
 
 /// The properties of a run that must be equal in logs that are added up. Fields are named as in
 /// `{rate}.json`.

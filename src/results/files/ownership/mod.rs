@@ -11,10 +11,12 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use crate::input::{self, PayloadFormat};
-use crate::model::record::Record;
-use crate::model::result::FORMAT_FIELD;
-use crate::model::units::Rate;
+use chrono::NaiveDate;
+
+use crate::base::input::{self, PayloadFormat};
+use crate::base::units::Rate;
+use crate::results::record::Record;
+use crate::results::result::FORMAT_FIELD;
 
 pub(crate) use origin::{Origin, next_invocation};
 
@@ -31,6 +33,9 @@ pub(crate) const PARTIAL_REPORT: &str = "report.partial.html";
 pub(crate) const PICTURE: &str = "latency.svg";
 /// The name of the main chart's file beside a [`PARTIAL_REPORT`].
 pub(crate) const PARTIAL_PICTURE: &str = "latency.partial.svg";
+
+/// The subdirectory to which the results of earlier commands are moved, each into its own folder.
+pub(crate) const ARCHIVE: &str = "earlier";
 
 /// The endings of a rate's files, each with its signature: a text that every release has written
 /// near the file's start.
@@ -65,7 +70,7 @@ pub(crate) struct RateFile {
 
 impl RateFile {
     /// Returns `None` if s3mq never gives a rate's file this name.
-    fn new(path: PathBuf) -> Option<Self> {
+    pub(crate) fn new(path: PathBuf) -> Option<Self> {
         let name = name_of(&path);
         let is_partial = name.ends_with(".partial");
         let name = name.strip_suffix(".partial").unwrap_or(name);
@@ -130,6 +135,13 @@ pub(crate) fn is_ours(file: &Path) -> bool {
     })
 }
 
+/// Whether `file` has content that s3mq didn't write.
+pub(crate) fn is_foreign(file: &Path) -> bool {
+    let metadata = file.metadata();
+    let has_content = metadata.is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0);
+    has_content && !is_ours(file)
+}
+
 /// Whether `path` is a readable file that has `text` in its first `within_bytes`.
 fn file_contains(path: &Path, text: &str, within_bytes: u64) -> bool {
     // Only regular files are opened, because opening a pipe would block.
@@ -178,6 +190,20 @@ pub(crate) fn places_of_sweeps(output_dir: &Path) -> Vec<String> {
     places.sort();
     places.dedup();
     places
+}
+
+/// The name of a command's folder in [`ARCHIVE`], such as `2027-01-05T130439Z`. The `order` of a
+/// command is its start, with the digits YYYYMMDDhhmmss.
+pub(crate) fn archived_name(order: u64) -> String {
+    let digits = format!("{order:014}");
+    let date = [&digits[..4], &digits[4..6], &digits[6..8]].join("-");
+    format!("{date}T{}Z", &digits[8..])
+}
+
+/// Whether `directory` has the results of a command that a later one has moved away.
+pub(crate) fn is_archived(directory: &Path) -> bool {
+    let is_in_archive = directory.parent().map(name_of) == Some(ARCHIVE);
+    is_in_archive && NaiveDate::parse_and_remainder(name_of(directory), "%Y-%m-%dT").is_ok()
 }
 
 /// The rates that a directory has results of.

@@ -5,9 +5,9 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::{RateFile, places_of_sweeps};
-use crate::input;
-use crate::model::info::{Invocation, RunInfo};
-use crate::model::record::InvocationKey;
+use crate::base::input;
+use crate::results::record::InvocationKey;
+use crate::spec::info::{Invocation, RunInfo};
 
 /// What a result says about the command that made it.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use s3mq_queue::command::ConsumerSettings;
-use s3mq_queue::{Delivery, Queue, storage};
+use s3mq_queue::command::{ConsumerOptions, Delivery};
+use s3mq_queue::{Queue, storage};
 
 use super::tables::Bench;
 use super::*;
 use crate::cost::Deployment;
-use crate::model::cost::Load;
+use crate::results::cost::Load;
 use crate::transport::delta::connect_store;
 
 /// The monthly price of one PUT or LIST a second, and of one GET a second.
@@ -41,10 +41,10 @@ fn leases_are_billed_apart_from_data() {
     finished.has_about("/bill/parts/data", 2.0 * PUT + 4.0 * GET, 0.1);
     finished.has_about("/bill/parts/commits", 2.0 * PUT, 0.02);
     finished.has("/bill/parts/finding_commits", 3.8 * GET..=30.0 * GET);
-    let load = bench.info.settings.subscription.requests_per_second(2);
+    let [puts, gets, lists] = bench.info.spec.subscribed()[0].options.requests_a_second(2);
     finished.has_about(
         "/bill/parts/subscriptions",
-        (load.puts + load.lists) * PUT + load.gets * GET,
+        (puts + lists) * PUT + gets * GET,
         0.15,
     );
     let requests = ["data", "commits", "finding_commits", "subscriptions"];
@@ -57,7 +57,7 @@ fn leases_are_billed_apart_from_data() {
 fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     let mut bench = Bench::at(10, "--seconds-to-stream 4 --autocommit-duration-ms 500");
     let plain = bench.run().number("/bill/usd_per_month");
-    bench.info.settings.retention = "7d".parse().ok();
+    bench.info.spec.queue_mut().unwrap().retention = "7d".parse().ok();
     bench.info.goals.objective = vec![format!("cost<{}", plain + 2.0)];
     let finished = bench.run();
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());
@@ -70,17 +70,19 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
 /// while.
 async fn idle_load(bench: &Bench) -> Load {
     let (_server, config) = bench.serve().await;
-    let run = &bench.info.settings;
+    let spec = &bench.info.spec;
     let producer = Box::pin(connect(&config).await.producer().keys(false).open())
         .await
         .unwrap();
     producer.send("a").await.unwrap();
     producer.flush().await.unwrap();
 
-    let mut reading = ConsumerSettings::default();
-    reading.poll = bench.info.polling();
-    let subscribed = Arc::new(run.subscription.settings(reading).unwrap());
-    let queues = join_all((0..run.consumers).map(|_| connect(&config))).await;
+    let mut reading = ConsumerOptions::default();
+    reading.poll = bench.info.spec.polling();
+    let mut subscribed = spec.subscribed().remove(0);
+    subscribed.options.consumer = reading;
+    let subscribed = Arc::new(subscribed);
+    let queues = join_all((0..spec.workload.consumers).map(|_| connect(&config))).await;
     for queue in queues.clone() {
         let subscribed = subscribed.clone();
         tokio::spawn(async move {

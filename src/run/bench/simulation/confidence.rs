@@ -13,12 +13,14 @@ use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use statrs::distribution::{ContinuousCDF, Normal};
 
-use crate::bench::auto::StoppingRule;
-use crate::measure::{Bounds, CONFIDENCE, Commit, Latencies, Lateness, Pacing, Sections, Trend};
-use crate::model::assertion::Assertion;
-use crate::model::config::MAX_UNTIL_DECIDED;
-use crate::model::units::Rate;
-use crate::model::workload::{Arrival, Arrivals, Share};
+use crate::base::measure::{
+    Bounds, CONFIDENCE, Commit, Latencies, Lateness, Pacing, Sections, Trend,
+};
+use crate::base::units::Rate;
+use crate::run::bench::auto::StoppingRule;
+use crate::spec::assertion::Assertion;
+use crate::spec::options::MAX_UNTIL_DECIDED;
+use crate::spec::workload::{Arrival, Arrivals, Share};
 
 const SEEDS: u64 = 100;
 const RATE: f64 = 100.0;
@@ -186,7 +188,7 @@ fn rate() -> Rate {
 }
 
 /// What a bench keeps of a pipeline's commits.
-struct Run {
+struct Trial {
     pipeline: Pipeline,
     sections: Sections,
     lateness: Lateness,
@@ -196,7 +198,7 @@ struct Run {
     all: Latencies,
 }
 
-impl Run {
+impl Trial {
     fn new(store: Store, interval: f64, seconds: f64, seed: u64) -> Self {
         let commit_interval = Duration::from_secs_f64(interval);
         Self {
@@ -277,7 +279,7 @@ struct Setting {
 impl Setting {
     /// Takes the p99 of a very long run, with this many `commits`, as the truth.
     fn measure(store: Store, interval: f64, commits: f64) -> Self {
-        let mut run = Run::new(store, interval, commits * interval, u64::MAX);
+        let mut run = Trial::new(store, interval, commits * interval, u64::MAX);
         Self {
             store,
             interval,
@@ -326,7 +328,7 @@ fn the_confidence_interval_covers_the_true_p99() {
             .filter(|&commits| is_full_calibration() || commits == 600)
         {
             let run =
-                |seed| Run::new(store, interval, f64::from(commits) * interval, seed).finish();
+                |seed| Trial::new(store, interval, f64::from(commits) * interval, seed).finish();
             let runs: Vec<_> = (0..SEEDS).map(run).collect();
 
             let holds = |bounds: &Bounds| {
@@ -371,7 +373,7 @@ struct AutoResult {
 }
 
 /// Runs until the stopping rule ends the run, and judges the run by `limit`.
-fn run_until_decided(mut run: Run, limit: &Assertion) -> AutoResult {
+fn run_until_decided(mut run: Trial, limit: &Assertion) -> AutoResult {
     // The commit interval matters only for a limit on the cost.
     let mut stopping_rule = StoppingRule::new(std::slice::from_ref(limit), rate(), Duration::ZERO);
     while run.step() {
@@ -417,7 +419,7 @@ fn auto_decides_rightly() {
                 .parse()
                 .unwrap();
             let run = |seed| {
-                Run::new(
+                Trial::new(
                     store,
                     interval,
                     MAX_UNTIL_DECIDED.as_f64() - WARMUP_SECONDS,

@@ -5,14 +5,16 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet};
-use crate::bench::sweep::SweepOptions;
-use crate::exit::Exit;
-use crate::files::ownership::{SUMMARY, is_ours, next_invocation, rates_in};
-use crate::model::config::CommitInterval;
-use crate::model::run::Timing;
-use crate::model::units::Seconds;
-use crate::model::variant::{TRANSPORT, VariedOption};
+use crate::base::exit::Exit;
+use crate::base::units::Seconds;
+use crate::judge::ResultSet;
+use crate::results::files::ownership::{SUMMARY, is_ours, next_invocation, rates_in};
+use crate::results::read_error::ReadError;
+use crate::results::{Experiment, Figures, Finder};
+use crate::run::bench::sweep::SweepOptions;
+use crate::spec::GivenTiming;
+use crate::spec::options::CommitInterval;
+use crate::spec::variant::{TRANSPORT, VariedOption};
 
 fn runs(repeat: u16) -> SweepOptions {
     SweepOptions {
@@ -40,13 +42,13 @@ fn run_command(
     let config = variants[0].clone();
     s3mq_testkit::run(async {
         let mut session = Session {
-            given_timing: Timing {
-                duration: config.info.settings.duration,
-                warmup_seconds: Some(config.info.settings.warmup_seconds),
-                commit_interval: config.info.settings.commit_interval,
-                group_commit: Some(config.info.settings.has_group_commit),
+            given_timing: GivenTiming {
+                poll_interval_ms: None,
+                duration: config.info.spec.timing.duration,
+                warmup_seconds: Some(config.info.spec.timing.warmup_seconds),
+                commit_interval: config.info.spec.commit_interval(),
+                group_commit: Some(config.info.spec.has_group_commit()),
             },
-            given_poll_interval_ms: None,
 
             variants,
             transports: vec![Box::new(memory.clone())],
@@ -104,8 +106,8 @@ fn counted(directory: &Path) -> Vec<String> {
 fn reported(directory: &Path) -> Vec<String> {
     let results = ResultSet::read(&[directory.to_owned()]).unwrap();
     let rates: Vec<_> = results.sweeps[0]
-        .steps()
-        .map(|step| step.rate.to_string())
+        .runs()
+        .map(|step| step.rate().to_string())
         .collect();
 
     let summary = fs::read_to_string(directory.join(SUMMARY)).unwrap();
@@ -183,17 +185,15 @@ fn only_the_runs_of_the_latest_bench_count() {
 
     bench(out, "100", 2);
     assert_eq!(counted(out), ["1", "2"]);
-    assert!(out.join("3/100.json").exists());
-    assert_eq!(rates_in(out).len(), 1);
+    assert!(!out.join("3").exists());
+    assert_eq!(rates_in(out), []);
 
     bench(&out.join("1"), "100", 1);
     let error = find(out).err().unwrap().to_string();
     assert!(error.contains("1 is of another bench"), "{error}");
 
     bench(&out.join("2"), "100", 1);
-    // Without the results of earlier commands, the directory is a group of two benches.
-    fs::remove_dir_all(out.join("3")).unwrap();
-    fs::remove_file(out.join("100.json")).unwrap();
+    // The directory is now a group of two benches.
     assert_eq!(counted(out), ["1", "2"]);
 }
 
@@ -228,7 +228,7 @@ fn a_resumed_sweep_is_reported_and_judged_with_all_of_its_rates() {
 }
 
 #[test]
-fn a_tuning_counts_only_its_own_candidates_and_leaves_all_other_results() {
+fn a_tuning_counts_only_its_own_candidates_and_keeps_all_other_results() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path();
     bench(out, "100", 2);
@@ -245,8 +245,11 @@ fn a_tuning_counts_only_its_own_candidates_and_leaves_all_other_results() {
     }
 
     assert_eq!(counted(out), ["20ms", "50ms"]);
-    assert!(out.join("10ms/100.json").exists());
-    assert!(out.join("2/100.json").exists());
+    assert!(out.join("earlier/2030-01-01T000000Z/2/100.json").exists());
+    assert!(
+        out.join("earlier/2030-01-01T000001Z/10ms/100.json")
+            .exists()
+    );
 }
 
 #[test]
@@ -260,7 +263,7 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
         kafka.info.origin.variant.options = vec![VariedOption::new(TRANSPORT, "kafka")];
         let cluster = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
             "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
-        kafka.info.environment.kafka = serde_json::from_value(cluster).unwrap();
+        crate::spec::tests::put_on_kafka(&mut kafka.info, serde_json::from_value(cluster).unwrap());
 
         let ran = bench_of(vec![delta, kafka], SweepOptions { resumes, repeat: 1 });
 

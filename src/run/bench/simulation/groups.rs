@@ -4,10 +4,10 @@ use serde_json::json;
 
 use super::tables::Bench;
 use super::*;
-use crate::analysis::Interval;
-use crate::files::PartialFile;
-use crate::model::events::{Consumed, ConsumerSummary};
-use crate::model::lease::{LeaseLoss, LeaseLossCause};
+use crate::results::Interval;
+use crate::results::events::{Consumed, ConsumerSummary};
+use crate::results::files::PartialFile;
+use crate::results::lease::{LeaseLoss, LeaseLossCause};
 
 const TWO: &str = "--subscription billing --subscription search";
 
@@ -27,9 +27,7 @@ fn each_subscription_gets_each_message_once() {
             assert_eq!(own["consumers"], json!(consumers), "{kind}: {name}");
             assert_eq!(own["received"], 900, "{kind}: {name}");
             assert_eq!(own["subscription"]["acknowledged"], 900, "{kind}: {name}");
-            two.says(&format!("consumers ({name})"));
         }
-        two.says("consumer 5 of 8 (search)");
         two.says("2 producers, 8 consumers");
         assert_eq!(two.summary["consumers"], 2, "{kind}");
         assert_eq!(two.summary["subscriptions"], 2, "{kind}");

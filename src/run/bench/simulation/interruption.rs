@@ -1,10 +1,8 @@
-//! What an interrupted sweep keeps, and what it leaves of an earlier one.
-
-use std::fs;
+//! What an interrupted sweep keeps.
 
 use super::*;
-use crate::analysis::{ResultSet, RunSet};
-use crate::files::ownership::rates_in;
+use crate::judge::{ResultSet, RunSet};
+use crate::results::files::ownership::rates_in;
 
 /// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run
 /// after `seconds`.
@@ -55,7 +53,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         interrupt(directory.path(), flags, 20.1, Actor::play);
 
         let study = ResultSet::read(&[directory.path().to_owned()]).unwrap();
-        let step = study.sweeps[0].first();
+        let step = &study.sweeps[0].first().measured;
         assert!(study.conclusion.is_partial(), "{:?}", step.verdict);
         assert_eq!(
             step.verdict.outcome,
@@ -73,7 +71,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         let after_warmup = copies * (sent - 6_000);
         assert!(measured.abs_diff(after_warmup) < 10, "{flags}: {measured}");
 
-        crate::output::page::page(&study, &study.answer().unwrap()).unwrap();
+        crate::report::page::page(&study, &study.answer().unwrap()).unwrap();
         assert!(rates_in(directory.path()).is_empty());
         assert!(RunSet::below(&[directory.path().to_owned()]).is_err());
     }
@@ -91,30 +89,31 @@ fn a_process_without_a_final_report_does_not_delay_the_exit() {
 }
 
 #[test]
-fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones() {
-    for (seconds, has_figures) in [(3.0, false), (20.1, true)] {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().to_owned();
-        let memory = Memory::default();
-        let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
-        s3mq_testkit::run(run_sweep(
-            &config_of("", &path),
-            &memory,
-            &launcher,
-            &CancellationToken::new(),
-        ));
-        let read = || {
-            ["summary.csv", "1000.json", "1000.hlog", "1000.csv"]
-                .map(|name| fs::read(path.join(name)).unwrap())
-        };
-        let before = read();
+fn a_loss_outlives_the_consumer_that_has_reported_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let memory = Memory::default();
+    let launcher = Fake(|actor: Actor| {
+        let memory = memory.clone();
+        async move {
+            if actor.role.kind == Kind::Producer {
+                return actor.play(memory).await;
+            }
+            let events = actor.connection();
+            events.send(Event::Ready).unwrap();
+            sleep(Duration::from_secs(1)).await;
+            events.send(Event::Lost { messages: 20 }).unwrap();
+        }
+    });
+    let config = config_of("", directory.path());
 
-        interrupt(&path, "", seconds, Actor::play);
+    let outcome = s3mq_testkit::run(run_sweep(
+        &config,
+        &memory,
+        &launcher,
+        &CancellationToken::new(),
+    ));
 
-        assert!(read() == before);
-        let shown = ResultSet::read(&[path]).unwrap();
-        assert!(shown.conclusion.is_partial());
-        assert_eq!(shown.conclusion.is_outdated, !has_figures);
-        assert_eq!(shown.sweeps[0].rates.len(), if has_figures { 1 } else { 2 });
-    }
+    let loss = "the consumer had found that at least 20 committed messages were lost";
+    assert!(outcome.error.contains("ended early"), "{}", outcome.error);
+    assert!(outcome.error.contains(loss), "{}", outcome.error);
 }

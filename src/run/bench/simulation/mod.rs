@@ -26,16 +26,17 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::analysis::{Answer, RunContext};
-use crate::launch::Launcher;
-use crate::launch::fake::{Actor, Fake};
-use crate::model::config::defaults;
-use crate::model::events::Event;
-use crate::model::record::CommandKind;
-use crate::model::result::{Outcome, StepReport};
-use crate::model::role::Kind;
-use crate::model::tests::info_of;
-use crate::output;
+use crate::fixtures::info_with_objective;
+use crate::report;
+use crate::report::answer::Answer;
+use crate::results::events::Event;
+use crate::results::record::CommandKind;
+use crate::results::result::{Outcome, StepReport};
+use crate::run::launch::Launcher;
+use crate::run::launch::fake::{Actor, Fake};
+use crate::spec::options::defaults;
+use crate::spec::role::Kind;
+use crate::spec::tests::info_of;
 use crate::transport::Transport;
 use crate::transport::memory::Memory;
 
@@ -58,9 +59,10 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
 
 /// All findings and tables of these rates.
 fn findings_text(info: &RunInfo, steps: &[StepReport]) -> String {
-    let all_steps: Vec<_> = steps.iter().collect();
-    let answer = Answer::from_steps(&all_steps, &RunContext::new(info));
-    format!("{answer}\n{}", output::findings::render_sweep(info, steps))
+    let sweep = crate::fixtures::sweep_of("", steps, info);
+    let tables = report::findings::render_sweep(info, &sweep.rates);
+    let answer = crate::fixtures::answer_of(crate::judge::Kind::Sweep, vec![sweep]);
+    format!("{answer}\n{tables}")
 }
 
 /// How a sweep ended.
@@ -82,9 +84,9 @@ pub(crate) async fn run_sweep(
     let mut console = Console::new(quiet);
     let mut recorder = Recorder::new(CommandKind::Bench, config, None, str::to_owned);
     let running = async {
-        unless_stopped(stop, transport.check(&config.info.settings, &config.rates)).await?;
+        unless_stopped(stop, transport.check(&config.info.spec, &config.rates)).await?;
         for &rate in &config.rates {
-            let run = run::Run {
+            let run = run::RunTask {
                 config,
                 rate,
                 transport,
@@ -120,7 +122,7 @@ async fn sweep<Play: Future<Output = ()> + Send + 'static>(
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
     assert_eq!(Arc::strong_count(&memory.topics), 1, "roles are left");
     assert_eq!(
-        crate::files::ownership::rates_in(directory.path()).len(),
+        crate::results::files::ownership::rates_in(directory.path()).len(),
         steps.len()
     );
     (steps, error)
@@ -214,7 +216,7 @@ fn the_answer_names_duplicates_unless_another_rate_has_lost_messages() {
         steps
     });
     let headline = |steps| {
-        Answer::from_steps(steps, &RunContext::default())
+        Answer::from_steps(steps, &info_with_objective(&[]))
             .headline()
             .to_owned()
     };
@@ -314,7 +316,7 @@ async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the
                     // The consumer has received nothing.
                     memory = Memory::default();
                     memory
-                        .prepare(&actor.role.info.settings, actor.role.rate)
+                        .prepare(&actor.role.spec, actor.role.rate)
                         .await
                         .unwrap();
                 }

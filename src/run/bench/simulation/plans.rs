@@ -3,7 +3,7 @@
 use super::tables::{Bench, Finished};
 use crate::cost::plan::RatePlan;
 use crate::fixtures::plan_of;
-use crate::model::workload::Records;
+use crate::spec::workload::Records;
 
 fn check(rate: u32, flags: &str) {
     check_bench(&Bench::at(rate, flags), None, flags);

@@ -6,8 +6,8 @@ use tempfile::NamedTempFile;
 use super::plans::check_bench;
 use super::tables::Bench;
 use crate::fixtures::plan_of;
-use crate::model::result::PayloadFile;
-use crate::model::workload::{KeyColumn, PayloadFormat, Records, RowTable};
+use crate::spec::PayloadFile;
+use crate::spec::workload::{KeyColumn, PayloadFormat, Records, RowTable};
 
 /// A payload file for a table of a string and eight longs.
 struct Orders {
@@ -33,7 +33,7 @@ impl Orders {
         let file = NamedTempFile::new().unwrap();
         std::fs::write(&file, lines).unwrap();
         Self {
-            records: Records::read(file.path(), PayloadFormat::Lines, 8 << 20).unwrap(),
+            records: Records::read(file.path(), PayloadFormat::Lines, None).unwrap(),
             file,
         }
     }
@@ -52,13 +52,13 @@ impl Orders {
 
         let Self { file, records } = self;
         let mut bench = Bench::at(rate, flags);
-        bench.info.content.payload_file = Some(PayloadFile {
+        bench.info.spec.workload.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format: PayloadFormat::Lines,
             records: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        bench.info.content.rows = Some(table.check(records).unwrap());
+        bench.info.spec.queue_mut().unwrap().rows = Some(table.check(records).unwrap());
         bench.payload_path = Some(file.path().into());
         bench
     }
@@ -124,10 +124,11 @@ fn kafka_is_estimated_from_the_json() {
     let planned = json!(plan.kafka);
     assert_near(
         planned["ingress_bytes_per_second"].as_f64().unwrap(),
-        100.0 * orders.records.mean_bytes(),
+        // A record has 9 bytes of framing, and at this rate a batch of its own.
+        100.0 * (orders.records.mean_bytes() + 9.0 + 61.0),
         1e-9,
     );
     bench
         .run()
-        .says(&crate::model::amounts::dollars(plan.kafka.usd_per_month));
+        .says(&crate::base::amounts::dollars(plan.kafka.usd_per_month));
 }

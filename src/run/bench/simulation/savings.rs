@@ -3,10 +3,10 @@
 use super::tables::Bench;
 use crate::cost::Change;
 use crate::fixtures::plan_of;
-use crate::model::cost::Prices;
-use crate::model::result::PayloadFile;
-use crate::model::store::StoreKind;
-use crate::model::workload::{PayloadFormat, Records};
+use crate::spec::PayloadFile;
+use crate::spec::prices::Prices;
+use crate::spec::store::StoreKind;
+use crate::spec::workload::{PayloadFormat, Records};
 
 const TOLERANCE: f64 = 0.15;
 
@@ -159,11 +159,11 @@ fn compression_saves_what_is_said() {
         format!("[{}]\n", Vec::from_iter((0..100).map(item)).join(","))
     };
     std::fs::write(&file, String::from_iter((0..1_000).map(order))).unwrap();
-    let records = Records::read(file.path(), format, 1 << 20).unwrap();
+    let records = Records::read(file.path(), format, None).unwrap();
 
     let with = |options: &str| {
         let mut bench = Bench::at(200, &format!("--seconds-to-stream 8 {options}"));
-        bench.info.content.payload_file = Some(PayloadFile {
+        bench.info.spec.workload.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format,
             records: records.count(),

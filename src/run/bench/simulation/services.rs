@@ -8,11 +8,11 @@ use s3mq_queue::{Queue, SubscriptionType};
 
 use super::tables::Bench;
 use super::*;
-use crate::model::client::Client;
-use crate::model::cost::Load;
-use crate::model::settings::{ProducerSettings, TableSettings};
-use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Schedule, Share};
-use crate::roles::producer::{Shutdown, produce};
+use crate::results::cost::Load;
+use crate::run::roles::producer::{Shutdown, produce};
+use crate::spec::client::Client;
+use crate::spec::settings::ProducerSettings;
+use crate::spec::workload::{Arrival, Schedule, Share};
 use crate::transport::delta::{TableSender, connect_store};
 
 /// A store whose requests take about as long as those of S3 Standard, once everybody has opened the
@@ -92,27 +92,17 @@ fn producer_roles_that_start_together_stop_racing_too() {
     let stop = CancellationToken::new();
 
     let conflicts: u64 = s3mq_testkit::run(async {
+        let schedule = Schedule::Paced {
+            rate,
+            messages: 200,
+            arrival: Arrival::Uniform,
+            seed: 0,
+            share: Share::WHOLE,
+        };
+        let spec = info_of("--interval-seconds 10").spec;
         let settings = ProducerSettings {
-            anchor: s3mq_clock::Anchor::now(),
-            schedule: Schedule::Paced {
-                rate,
-                messages: 200,
-                arrival: Arrival::Uniform,
-                seed: 0,
-                share: Share::WHOLE,
-            },
-            producer_id: 0,
             grace: Duration::from_secs(10),
-            commit_interval: Duration::from_secs(1),
-            commits_together: false,
-            max_batch_bytes: MAX_BATCH_BYTES,
-            message: bench.info.content.message.clone(),
-            compression_ratio: None,
-            records: None,
-            rows: None,
-            keys: None,
-            timeline_interval: Duration::from_secs(10),
-            table: TableSettings::default(),
+            ..ProducerSettings::new(spec, s3mq_clock::Anchor::now(), schedule)
         };
 
         let (_server, config) = bench.serve().await;
@@ -122,14 +112,14 @@ fn producer_roles_that_start_together_stop_racing_too() {
                 &queue,
                 Client::S3mq,
                 Default::default(),
-                settings.commit_interval,
+                Duration::from_secs(1),
             )
         };
         let senders = join_all((0..2).map(open)).await.into_iter();
         let roles = senders.map(|sender| {
             let shutdown = Shutdown {
                 stop: &stop,
-                stop_grace: None,
+                stop_grace: Duration::ZERO,
                 early_end: Default::default(),
             };
             produce(&settings, sender.unwrap(), shutdown, None, drop)

@@ -1,8 +1,8 @@
 //! A store that answers nothing for a while, or never again.
 
 use super::tables::Bench;
-use crate::model::role::Kind;
-use crate::model::units::Seconds;
+use crate::base::units::Seconds;
+use crate::spec::role::Kind;
 
 fn bench(seconds: u32) -> Bench {
     Bench::at(

@@ -40,7 +40,7 @@ fn a_run_of_two_commits_is_tentative_and_bounds_no_tail() {
         "Undecided, since the run is too short: ",
         "to show whether the backlog grows",
         "try --duration 5m",
-        "~ too few commits",
+        "p99 latency: ~",
     ] {
         finished.says(words);
     }
@@ -62,7 +62,7 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         let mut info = info_of(&format!(
             "--seconds-to-stream 600 --warmup-seconds 1 --autocommit-duration-ms 100 {flags}"
         ));
-        info.settings.until_decided = true;
+        info.spec.timing.until_decided = true;
         info.goals.objective = vec![objective.to_owned()];
         let config = Config {
             rates: vec!["200".parse().unwrap()],
@@ -88,8 +88,9 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         assert_eq!(step.unsent, 0);
         assert_eq!(step.consumer.received, step.to_receive());
         assert_eq!(step.verdict.outcome, Outcome::Sustained);
-        let decided =
-            crate::analysis::Assessment::new(&[objective.parse().unwrap()], step).decision();
-        assert_ne!(decided, crate::analysis::Decision::Undecided, "{objective}");
+        let decided = crate::fixtures::judged(step, &[objective])
+            .assessment
+            .decision();
+        assert_ne!(decided, crate::judge::Decision::Undecided, "{objective}");
     }
 }

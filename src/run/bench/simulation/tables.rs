@@ -3,16 +3,16 @@
 
 use std::sync::Mutex;
 
-use crate::files::rate_json;
+use crate::results::files::rate_json;
 use s3mq_queue::storage;
 use s3mq_server::Server;
 use s3mq_testkit::{S3, run_seeded, set_round_trip};
 use serde_json::Value;
 
 use super::*;
-use crate::analysis::RunContext;
+use crate::base::units::Seconds;
 use crate::cost::Saving;
-use crate::model::units::Seconds;
+use crate::judge::Run;
 use crate::transport::delta::{Table, Tables, connect_store};
 
 pub(super) struct Bench {
@@ -66,7 +66,7 @@ impl Bench {
     }
 
     pub(super) fn unhedged(mut self) -> Self {
-        self.info.requests.hedging = false;
+        self.info.spec.queue_mut().unwrap().hedging = false;
         self
     }
 
@@ -79,10 +79,11 @@ impl Bench {
         } = run_seeded(self.seed, self.sweep());
         assert!(error.is_empty(), "{error}: {failures:?}");
         let file: Value = serde_json::from_slice(&rate_json(&self.info, &steps[0])).unwrap();
+        let run = Run::just_measured(&self.info, steps[0].clone());
         Finished {
             result: file["result"].clone(),
-            summary: output::summary_json(&self.info, &steps[0]).into(),
-            savings: RunContext::new(&self.info).savings(&steps[0]),
+            summary: report::summary_json(&run).into(),
+            savings: run.savings(),
             text: findings_text(&self.info, &steps),
         }
     }
@@ -157,7 +158,7 @@ async fn play_role(
     let store = connect_store(config)
         .await
         .unwrap()
-        .with_hedging(actor.role.info.requests.hedging);
+        .with_hedging(actor.role.spec.hedges());
     let table = Table::new(&store, &path, Vec::new()).unwrap();
 
     // The connection stays open for a while after a failure, because the bench would end the other

@@ -2,7 +2,7 @@
 //! `--nocapture`, the tests print the rows of BENCHMARKS.md.
 
 use super::tables::Bench;
-use crate::model::units::Seconds;
+use crate::base::units::Seconds;
 
 const RATE: u32 = 100;
 /// The rules of the trend were chosen with lower seeds.

@@ -1,8 +1,8 @@
 //! Adds the load and the round trips of the hosts to a step's report.
 
-use crate::model::hosts::{HostFacts, RateHosts, RoundTrips, StoreAccess, WorkerReport};
-use crate::model::result::StepReport;
-use crate::system::machine::CpuUsage;
+use crate::base::system::machine::CpuUsage;
+use crate::results::hosts::{HostFacts, RateHosts, RoundTrips, StoreAccess, WorkerReport};
+use crate::results::result::StepReport;
 
 pub(super) fn add_hosts(report: &mut StepReport, measured: RateHosts) {
     let RateHosts { hosts, fleet } = measured;

@@ -7,11 +7,11 @@ use tokio::time::timeout;
 
 use super::Step;
 use super::state::StepState;
-use crate::bench::BenchError;
-use crate::bench::problem::Problem;
-use crate::bench::roles::Roles;
-use crate::model::hosts::RateHosts;
-use crate::model::role::Kind;
+use crate::results::hosts::RateHosts;
+use crate::run::bench::BenchError;
+use crate::run::bench::problem::Problem;
+use crate::run::bench::roles::Roles;
+use crate::spec::role::Kind;
 use s3mq_clock::Anchor;
 
 /// After an interruption, producers keep sending until their commit interval ends. Longer commit
@@ -35,17 +35,17 @@ impl Step<'_> {
         state: &mut StepState,
         anchor: &Anchor,
     ) -> Result<(), BenchError> {
-        let run = &self.config.info.settings;
+        let spec = &self.config.info.spec;
         let lead = self.launcher.start_lead();
         let Some(seconds) = state.elapsed_seconds(anchor) else {
             return Err(BenchError::Interrupted);
         };
-        if seconds <= run.warmup_seconds {
+        if seconds <= spec.timing.warmup_seconds {
             return Err(BenchError::Interrupted);
         }
         state.is_interrupted = true;
 
-        let commit_interval = run.commit_interval.as_duration();
+        let commit_interval = spec.commit_interval().as_duration();
         let interval = commit_interval.min(MAX_LAST_INTERVAL).as_secs_f64();
         let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;
@@ -53,11 +53,11 @@ impl Step<'_> {
         self.listen_until(state, Roles::have_sent, until_end + COMMIT_GRACE + lead)
             .await?;
 
-        state.roles.ask_to_end(Kind::Producer);
+        state.roles.ask_to_end(Kind::Producer).await;
         self.listen_until(state, Roles::have_ended, RECEIVE_GRACE + lead)
             .await?;
 
-        state.roles.ask_to_end(Kind::Consumer);
+        state.roles.ask_to_end(Kind::Consumer).await;
         self.listen_until(state, Roles::have_ended, END_GRACE + lead)
             .await?;
         if !state.roles.have_ended() {

@@ -1,8 +1,8 @@
 //! Explains why the deltalake library didn't sustain a rate. The bottlenecks of s3mq's own client
 //! don't apply, because the library has neither windows nor a pipeline.
 
-use crate::model::cause::{Cause, MachineSign};
-use crate::model::result::{StepReport, Verdict};
+use crate::results::cause::{Cause, MachineSign};
+use crate::results::result::{StepReport, Verdict};
 
 /// Counts a role's busy core against the library. With s3mq's own client, a busy core excuses the
 /// store. Here the library is under test, and its processor time is a part of the result.
@@ -22,8 +22,8 @@ pub(super) fn attribute_busy_cores(step: &mut StepReport) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::{Assessment, Decision};
-    use crate::fixtures::nothing_measured;
+    use crate::fixtures::{judged, nothing_measured};
+    use crate::judge::Decision;
 
     #[test]
     fn a_library_that_keeps_its_core_busy_misses_the_rate() {
@@ -36,12 +36,15 @@ mod tests {
             process: "producer".to_owned(),
             share: 0.98,
         }));
-        assert_eq!(Assessment::new(&[], &step).decision(), Decision::Undecided);
+        assert_eq!(
+            judged(&step, &[]).assessment.decision(),
+            Decision::Undecided
+        );
 
         attribute_busy_cores(&mut step);
 
-        assert_eq!(Assessment::new(&[], &step).decision(), Decision::Missed);
-        assert_eq!(step.verdict_in_words(), "not sustained");
+        assert_eq!(judged(&step, &[]).assessment.decision(), Decision::Missed);
+        assert_eq!(judged(&step, &[]).verdict_in_words(), "not sustained");
         assert!(step.verdict.reasons[1].contains("deltalake"));
     }
 }

@@ -19,18 +19,17 @@ use super::deadlines::{IdleTimeout, Ticks};
 use super::problem::Problem;
 use super::roles::{ProcessEvent, RoleProcess, Roles};
 use super::{BenchError, Config, Console, Files, unless_stopped};
-use crate::analysis::RunContext;
-use crate::analysis::results::timeline::WholeTimeline;
-use crate::launch::{Launcher, Worker};
-use crate::measure::Trend;
-use crate::model::config::ConsumerFiles;
-use crate::model::events::Event;
-use crate::model::result::StepReport;
-use crate::model::role::{Instruction, Kind, Paths, Role, ready_timeout};
-use crate::model::units::Rate;
-use crate::model::workload::{Arrivals, Share};
-use crate::process::child::ChildEvent;
-use crate::roles::Timeout;
+use crate::base::measure::Trend;
+use crate::base::units::Rate;
+use crate::console::process::child::ChildEvent;
+use crate::results::events::Event;
+use crate::results::result::StepReport;
+use crate::results::timeline::WholeTimeline;
+use crate::run::launch::{Launcher, Worker};
+use crate::run::roles::Timeout;
+use crate::spec::options::ConsumerFiles;
+use crate::spec::role::{Instruction, Kind, Paths, Role, ready_timeout};
+use crate::spec::workload::{Arrivals, Share};
 use s3mq_clock::Anchor;
 use state::StepState;
 
@@ -62,7 +61,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(30);
 /// timeout of one request.
 fn idle_timeout(config: &Config) -> Duration {
     let retry_timeout = config.info.deadlines.requests.retry_timeout_seconds;
-    ready_timeout(&config.info) + retry_timeout.as_duration()
+    ready_timeout(&config.info.spec, config.info.deadlines.requests) + retry_timeout.as_duration()
 }
 
 /// Whether a consumer saw an end-of-stream marker from a producer that isn't part of this step.
@@ -91,27 +90,47 @@ impl Step<'_> {
     /// Runs the step, and returns its report and its timeline. After an interruption, both cover
     /// the time until then. The caller adds the counts of injected faults to the report.
     pub(super) async fn run(&mut self) -> Result<Measurement, BenchError> {
-        let measured = self.measure().await;
+        let mut reported_loss = None;
+        let mut measured = self.measure(&mut reported_loss).await;
         if let Err(BenchError::Role { problem, .. }) = &measured
             && matches!(problem, Problem::Interrupted)
+            && self.is_signalled_too().await
         {
-            // A signal that is sent to all processes may reach the children first. So wait briefly
-            // for it to reach the bench too, before blaming the child.
-            let own_signal = timeout(SIGNAL_SKEW, self.stop.cancelled()).await;
-            if own_signal.is_ok() {
-                return Err(BenchError::Interrupted);
-            }
+            measured = Err(BenchError::Interrupted);
         }
-        measured
+        match (measured, reported_loss) {
+            (Err(error), Some(loss)) if error.loss().is_none() => Err(BenchError::AfterLoss {
+                error: Box::new(error),
+                run: self.config.name_of(self.rate),
+                loss,
+            }),
+            (measured, _) => measured,
+        }
     }
 
-    /// Preloads the tables, runs the roles, and makes the report.
-    async fn measure(&mut self) -> Result<Measurement, BenchError> {
+    /// Whether the bench gets a signal that one of its children has got. A signal that is sent to
+    /// all processes may reach the children first, so this waits briefly.
+    async fn is_signalled_too(&self) -> bool {
+        timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok()
+    }
+
+    /// Preloads the tables, runs the roles, and makes the report. A loss that a consumer has
+    /// reported is put into `reported_loss`, even if the step fails.
+    async fn measure(
+        &mut self,
+        reported_loss: &mut Option<String>,
+    ) -> Result<Measurement, BenchError> {
         let first_versions = self.preload().await?;
 
         let anchor = Anchor::now();
         unless_stopped(self.stop, self.launcher.begin_rate(&anchor)).await?;
-        let state = self.run_roles(&anchor, &first_versions).await?;
+        let mut state = StepState::new(&self.config.info.spec, self.rate);
+        let ran = self.run_roles(&mut state, &anchor, &first_versions).await;
+        *reported_loss = state.roles.reported_loss();
+        if let Err(error) = ran {
+            state.roles.end().await;
+            return Err(error);
+        }
         let hosts = if state.is_interrupted {
             self.end_interrupted_rate().await?
         } else {
@@ -136,42 +155,36 @@ impl Step<'_> {
     /// Starts all roles and reads their events until they have ended.
     async fn run_roles(
         &mut self,
+        state: &mut StepState,
         anchor: &Anchor,
         first_versions: &[u64],
-    ) -> Result<StepState, BenchError> {
-        let run = &self.config.info.settings;
-        let producers: Vec<_> = (1..=run.producers)
+    ) -> Result<(), BenchError> {
+        let spec = &self.config.info.spec;
+        let producers: Vec<_> = (1..=spec.workload.producers)
             .map(|number| self.role(Kind::Producer, number, anchor, first_versions))
             .collect();
-        let consumers: Vec<_> = (1..=run.all_consumers())
+        let consumers: Vec<_> = (1..=spec.all_consumers())
             .map(|number| self.role(Kind::Consumer, number, anchor, first_versions))
             .collect();
         self.console.step_started(
             &self.config.name_of(self.rate),
-            self.rate.messages_in(run.duration),
+            self.rate.messages_in(spec.timing.duration),
         );
 
-        let mut state = StepState::new(run, self.rate);
-        let watched = match self.start_all(&consumers, &mut state.roles) {
-            Ok(()) => self.watch(&mut state, anchor, &producers).await,
-            Err(error) => Err(error),
-        };
-        if let Err(error) = watched {
-            state.roles.end().await;
-            return Err(error);
-        }
-        Ok(state)
+        self.start_all(&consumers, &mut state.roles)?;
+        self.watch(state, anchor, &producers).await
     }
 
     /// Describes the work of one process. `first_versions` is the result of [`Self::preload`].
     fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[u64]) -> Role {
         let info = &self.config.info;
-        let table_index = usize::from(info.settings.table_of(number)) - 1;
+        let table_index = usize::from(info.spec.table_of(number)) - 1;
         Role {
             kind,
             number,
             rate: self.rate,
-            info: info.clone(),
+            spec: info.spec.clone(),
+            deadlines: info.deadlines.requests,
             topic: self.topics[table_index].clone(),
             first_version: first_versions.get(table_index).copied(),
             anchor: anchor.clone(),
@@ -249,7 +262,7 @@ impl Step<'_> {
                     self.end_if_decided(&mut stopping_rule, state, anchor).await;
                 }
                 () = sleep_until_deadline(drain_deadline) => {
-                    self.end_lagging_consumers(&mut state.roles)?;
+                    self.end_lagging_consumers(&mut state.roles).await?;
                 }
             }
         }
@@ -264,11 +277,11 @@ impl Step<'_> {
     /// The rule that ends a run with `--duration auto`. Other runs have none.
     fn stopping_rule(&self) -> Option<StoppingRule> {
         let info = &self.config.info;
-        if !info.settings.until_decided {
+        if !info.spec.timing.until_decided {
             return None;
         }
-        let objective = RunContext::new(info).objective;
-        let commit_interval = info.settings.commit_interval.as_duration();
+        let objective = info.goals.conditions();
+        let commit_interval = info.spec.commit_interval().as_duration();
         Some(StoppingRule::new(&objective, self.rate, commit_interval))
     }
 
@@ -284,6 +297,12 @@ impl Step<'_> {
         let process = &mut state.roles.processes[index];
         process.idle.reset();
 
+        if matches!(event.received, Ok(ChildEvent::Event(Event::Signalled))) {
+            if self.is_signalled_too().await {
+                return Ok(());
+            }
+            return Err(self.failed(&process.name, Problem::Interrupted));
+        }
         if matches!(event.received, Ok(ChildEvent::Event(Event::Ready))) {
             process.is_ready = true;
             process.idle = IdleTimeout::new(idle_timeout(self.config));
@@ -309,7 +328,10 @@ impl Step<'_> {
                 let problem = if process.is_ready {
                     Problem::Silent(idle_timeout(self.config))
                 } else {
-                    Problem::NotReady(ready_timeout(&self.config.info))
+                    Problem::NotReady(ready_timeout(
+                        &self.config.info.spec,
+                        self.config.info.deadlines.requests,
+                    ))
                 };
                 return Err(self.failed(&process.name, problem));
             }
@@ -318,11 +340,11 @@ impl Step<'_> {
     }
 
     fn show_progress(&mut self, state: &StepState, anchor: &Anchor) {
-        let run = &self.config.info.settings;
-        let interval_seconds = run.timeline_interval.as_f64();
+        let spec = &self.config.info.spec;
+        let interval_seconds = spec.timing.timeline_interval.as_f64();
         // After the end of the schedule, only the count of messages shows the progress, because the
         // timeline's last row is stale.
-        let stale_after = run.duration.as_f64() + interval_seconds;
+        let stale_after = spec.timing.duration.as_f64() + interval_seconds;
         let elapsed_seconds = state.elapsed_seconds(anchor);
         let last_row = match elapsed_seconds {
             Some(seconds) if seconds >= stale_after => None,
@@ -371,9 +393,9 @@ impl Step<'_> {
     /// Chooses when the schedule starts, in Unix microseconds.
     fn schedule_start_us(&self, anchor: &Anchor) -> i64 {
         let earliest_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
-        let run = &self.config.info.settings;
-        let interval = run.commit_interval.as_duration();
-        if !run.has_group_commit || interval > run.duration.as_duration() {
+        let spec = &self.config.info.spec;
+        let interval = spec.commit_interval().as_duration();
+        if !spec.has_group_commit() || interval > spec.timing.duration.as_duration() {
             return earliest_us;
         }
 
@@ -385,9 +407,15 @@ impl Step<'_> {
 
     /// When the first message is due, in microseconds since the start of the schedule.
     fn first_arrival_us(&self) -> i64 {
-        let run = &self.config.info.settings;
-        let messages = self.rate.messages_in(run.duration).max(1);
-        let arrivals = Arrivals::new(self.rate, messages, run.arrival, run.seed, Share::WHOLE);
+        let spec = &self.config.info.spec;
+        let messages = self.rate.messages_in(spec.timing.duration).max(1);
+        let arrivals = Arrivals::new(
+            self.rate,
+            messages,
+            spec.workload.arrival,
+            spec.workload.seed,
+            Share::WHOLE,
+        );
         arrivals.next.us
     }
 
@@ -406,8 +434,8 @@ impl Step<'_> {
         let Some(rule) = stopping_rule else {
             return;
         };
-        let run = &self.config.info.settings;
-        let trend = || match state.trend(run) {
+        let spec = &self.config.info.spec;
+        let trend = || match state.trend(spec) {
             Trend::Level if state.timeline.is_stalled() => Trend::Unknown,
             trend => trend,
         };
@@ -416,7 +444,7 @@ impl Step<'_> {
         }
         *stopping_rule = None;
 
-        let interval = run.commit_interval.as_duration().as_secs_f64();
+        let interval = spec.commit_interval().as_duration().as_secs_f64();
         let earliest_end = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
         let end = (earliest_end / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;
@@ -450,7 +478,7 @@ impl Step<'_> {
 
     /// Asks each consumer that has missed its drain deadline to end. Fails if such a consumer is
     /// still running `END_TIMEOUT` later.
-    fn end_lagging_consumers(&self, roles: &mut Roles) -> Result<(), BenchError> {
+    async fn end_lagging_consumers(&self, roles: &mut Roles) -> Result<(), BenchError> {
         let now = Instant::now();
         for consumer in roles.running() {
             let is_overdue = consumer.drain_deadline().is_some_and(|end| end <= now);
@@ -461,7 +489,7 @@ impl Step<'_> {
                 return Err(self.failed(&consumer.name, Problem::DidNotEnd));
             }
 
-            consumer.ask_to_end();
+            consumer.ask_to_end().await;
             consumer.drain = Some(Timeout::begin(
                 END_TIMEOUT,
                 Duration::ZERO,

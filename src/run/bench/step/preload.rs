@@ -1,13 +1,13 @@
 //! Fills a step's tables with a history of versions before the measurement begins.
 
 use super::{Step, idle_timeout};
-use crate::bench::BenchError;
-use crate::bench::deadlines::{IdleTimeout, Ticks};
-use crate::bench::problem::Problem;
-use crate::launch::Worker;
-use crate::model::events::Event;
-use crate::model::role::Kind;
-use crate::process::child::ChildEvent;
+use crate::console::process::child::ChildEvent;
+use crate::results::events::Event;
+use crate::run::bench::BenchError;
+use crate::run::bench::deadlines::{IdleTimeout, Ticks};
+use crate::run::bench::problem::Problem;
+use crate::run::launch::Worker;
+use crate::spec::role::Kind;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
@@ -17,7 +17,7 @@ impl Step<'_> {
     /// Returns the version that the consumers of each table start at. Without a preload, the list
     /// is empty.
     pub(super) async fn preload(&mut self) -> Result<Vec<u64>, BenchError> {
-        let versions = self.config.info.settings.preload_versions;
+        let versions = self.config.info.spec.preload_versions();
         if versions == 0 {
             return Ok(Vec::new());
         }
@@ -65,6 +65,7 @@ impl Step<'_> {
                 Event::Failed {
                     error, exit_code, ..
                 } => break Problem::from_failure(error, exit_code),
+                Event::Signalled => break Problem::Interrupted,
                 Event::Progress { messages, .. } => self.console.preload_progress(messages),
                 Event::Preloaded {
                     last_version,

@@ -6,21 +6,22 @@ use super::hosts::add_hosts;
 use super::library::attribute_busy_cores;
 use super::state::StepState;
 use super::{Measurement, Step};
-use crate::analysis::results::timeline::WholeTimeline;
-use crate::bench::growth::growth;
-use crate::bench::totals::{self, ConsumerTotals};
-use crate::bench::verdict::{Evidence, judge};
+use crate::base::measure::{Bounds, CONFIDENCE, Logs, Stage};
+use crate::base::system::machine::MachineLoad;
+use crate::cost::plan::whole_file_factor;
 use crate::cost::{add_costs, batches_of_sent_part};
-use crate::measure::{Bounds, CONFIDENCE, Logs, Stage};
-use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
-use crate::model::cause::Cause;
-use crate::model::client::Client;
-use crate::model::cost::Cost;
-use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
-use crate::model::hosts::{RateHosts, delaying_pause_seconds};
-use crate::model::result::{Outcome, RssGrowth, StepReport, Verdict};
-use crate::model::run::RunSettings;
-use crate::system::machine::MachineLoad;
+use crate::results::bandwidth::{BandwidthLimit, ClientLimit, Direction};
+use crate::results::cause::Cause;
+use crate::results::cost::Cost;
+use crate::results::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
+use crate::results::hosts::{RateHosts, delaying_pause_seconds};
+use crate::results::result::{Outcome, RssGrowth, StepReport, Verdict};
+use crate::results::timeline::WholeTimeline;
+use crate::run::bench::growth::growth;
+use crate::run::bench::totals::{self, ConsumerTotals};
+use crate::run::bench::verdict::{Evidence, judge};
+use crate::spec::RunSpec;
+use crate::spec::client::Client;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
@@ -33,9 +34,9 @@ impl Step<'_> {
         hosts: RateHosts,
     ) -> Option<Measurement> {
         let info = &self.config.info;
-        let run = &info.settings;
+        let spec = &info.spec;
         // These figures are taken first, because `sum_up` consumes the state.
-        let latency_shift = state.latency_shift(run);
+        let latency_shift = state.latency_shift(spec);
         let loads_in_thirds = state.roles.loads_in_thirds();
         let bandwidth_limits = state.roles.bandwidth_limits(self.rate);
         let window_limit = state.roles.window_limit();
@@ -47,13 +48,13 @@ impl Step<'_> {
         add_hosts(&mut report, hosts);
         if report.verdict.outcome == Outcome::Sustained {
             report.latency_shift = latency_shift;
-            report.confidence_intervals = confidence_intervals(&timeline, run);
+            report.confidence_intervals = confidence_intervals(&timeline, spec);
         }
-        if run.client.ages() {
+        if spec.ages() {
             report.aging = timeline.commits.aging(Logs {
-                tables: run.tables,
-                preloaded_versions: run.preload_versions,
-                checkpoint_interval: run.checkpoint_interval,
+                tables: spec.workload.tables,
+                preloaded_versions: spec.preload_versions(),
+                cycle: spec.upkeep_interval(),
             });
         }
         if let Some(cause) = report.kafka_limits.client_limit() {
@@ -64,10 +65,10 @@ impl Step<'_> {
             report.verdict.outcome,
             Outcome::Degrading | Outcome::Collapsed
         ) {
-            match run.client {
+            match report.client {
                 Client::S3mq => record_bottleneck(
                     &mut report,
-                    run.commit_interval.as_duration(),
+                    spec.commit_interval().as_duration(),
                     &bandwidth_limits,
                     window_limit,
                 ),
@@ -76,6 +77,7 @@ impl Step<'_> {
         }
         if let Some(path) = &self.config.payload_path {
             report.kafka_batches = batches_of_sent_part(info, path, report.producer.committed);
+            report.whole_file_factor = whole_file_factor(info, &report, path);
         }
         add_costs(&mut report, info, loads_in_thirds);
         Some(Measurement { report, timeline })
@@ -83,8 +85,8 @@ impl Step<'_> {
 
     /// Makes a report with the totals of all processes, and with the verdict.
     fn sum_up(&self, state: StepState, anchor: &Anchor, hosts: &RateHosts) -> Option<Measurement> {
-        let run = &self.config.info.settings;
-        let trend = state.trend(run);
+        let spec = &self.config.info.spec;
+        let trend = state.trend(spec);
         let lost_leases = state.roles.lost_leases();
         let loads = state.roles.loads();
         let hashing_seconds = state.roles.hashing_seconds();
@@ -96,7 +98,7 @@ impl Step<'_> {
         let ConsumerTotals {
             consumer,
             subscriptions,
-        } = totals::consumer(&mut processes.consumers, run, &lost_leases)?;
+        } = totals::consumer(&mut processes.consumers, spec, &lost_leases)?;
         let timeline = state
             .timeline
             .end(checkpoint_starts_us(&state.marks, anchor));
@@ -104,8 +106,8 @@ impl Step<'_> {
         let judgement = judge(&Evidence {
             rate: self.rate,
             trend,
-            commit_interval: run.commit_interval.as_duration(),
-            interval_seconds: run.timeline_interval.as_f64(),
+            commit_interval: spec.commit_interval().as_duration(),
+            interval_seconds: spec.timing.timeline_interval.as_f64(),
             bench_pause_seconds: delaying_pause_seconds(bench_pause_seconds, hosts.fleet.as_ref()),
             producers: &processes.producers,
             consumers: &processes.consumers,
@@ -118,8 +120,8 @@ impl Step<'_> {
 
         let report = StepReport {
             rate: self.rate,
-            transport: self.config.info.transport(),
-            client: run.client,
+            transport: self.config.info.spec.transport(),
+            client: spec.client().unwrap_or_default(),
             verdict: Verdict::from_causes(&judgement.causes),
             causes: judgement.causes,
             lost_is_incomplete: consumer.lost_is_incomplete(),
@@ -135,7 +137,7 @@ impl Step<'_> {
             marks: state.marks,
             retention: state.retention,
             bench_pause_seconds,
-            rss_growth: rss_growth(&timeline, run),
+            rss_growth: rss_growth(&timeline, spec),
             pause_effect: timeline.pause_effect.clone(),
             lost_leases,
             producer,
@@ -152,6 +154,7 @@ impl Step<'_> {
             latency_shift: None,
             aging: None,
             kafka_batches: None,
+            whole_file_factor: None,
             confidence_intervals: Vec::new(),
             machine_load: None,
             workers: Vec::new(),
@@ -177,10 +180,10 @@ fn checkpoint_starts_us(marks: &[Mark], anchor: &Anchor) -> impl Iterator<Item =
 }
 
 /// How much the memory of the producers and of the consumers has grown during the run.
-fn rss_growth(timeline: &WholeTimeline, run: &RunSettings) -> RssGrowth {
+fn rss_growth(timeline: &WholeTimeline, spec: &RunSpec) -> RssGrowth {
     let rows = &timeline.rows;
-    let interval = run.timeline_interval.as_f64();
-    let warmup = run.warmup_seconds;
+    let interval = spec.timing.timeline_interval.as_f64();
+    let warmup = spec.timing.warmup_seconds;
     RssGrowth {
         producer: growth(rows, interval, warmup, |row| row.producer_rss_bytes),
         consumer: growth(rows, interval, warmup, |row| row.consumer_rss_bytes),
@@ -188,8 +191,8 @@ fn rss_growth(timeline: &WholeTimeline, run: &RunSettings) -> RssGrowth {
 }
 
 /// The confidence intervals of the user's percentiles and of the default percentiles.
-fn confidence_intervals(timeline: &WholeTimeline, run: &RunSettings) -> Vec<Bounds> {
-    let percentiles = run.consumer_args.percentiles.with_defaults();
+fn confidence_intervals(timeline: &WholeTimeline, spec: &RunSpec) -> Vec<Bounds> {
+    let percentiles = spec.timing.percentiles.with_defaults();
     timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
 }
 

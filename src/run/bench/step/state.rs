@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use crate::analysis::results::timeline::Timeline;
-use crate::bench::problem::Problem;
-use crate::bench::roles::{FinalReport, ProcessEvent, Roles};
-use crate::measure::{Lateness, Sections, Trend};
-use crate::model::events::{Event, MaintenanceRound, Mark};
-use crate::model::kafka::KafkaLimits;
-use crate::model::result::LatencyShift;
-use crate::model::run::RunSettings;
-use crate::model::units::Rate;
-use crate::process::child::ChildEvent;
+use crate::base::measure::{Lateness, Sections, Trend};
+use crate::base::units::Rate;
+use crate::console::process::child::ChildEvent;
+use crate::results::events::{Event, MaintenanceRound, Mark};
+use crate::results::kafka_limits::KafkaLimits;
+use crate::results::result::LatencyShift;
+use crate::results::timeline::Timeline;
+use crate::run::bench::problem::Problem;
+use crate::run::bench::roles::{FinalReport, ProcessEvent, Roles};
+use crate::spec::RunSpec;
 use s3mq_clock::Anchor;
 
 /// The processes of a step and what they have reported so far.
@@ -31,17 +31,17 @@ pub(super) struct StepState {
 }
 
 impl StepState {
-    pub(super) fn new(run: &RunSettings, rate: Rate) -> Self {
+    pub(super) fn new(spec: &RunSpec, rate: Rate) -> Self {
         // At a low rate, the time between commits is the time between messages. `Sections` can't
         // infer this spacing from its message counts, because several consumers may each count the
         // same message.
         let message_spacing = Duration::from_secs_f64(rate.per_second().recip());
-        let commit_spacing = run.commit_interval.as_duration().max(message_spacing);
+        let commit_spacing = spec.commit_interval().as_duration().max(message_spacing);
         let timeline = Timeline::new(
-            run.timeline_interval.as_duration(),
-            run.consumer_args.percentiles.clone(),
-            (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
-            Sections::new(commit_spacing, run.arrival.pacing()),
+            spec.timing.timeline_interval.as_duration(),
+            spec.timing.percentiles.clone(),
+            (1..=spec.all_consumers()).map(|number| spec.assignment_of(number)),
+            Sections::new(commit_spacing, spec.workload.arrival.pacing()),
         );
         Self {
             roles: Roles::default(),
@@ -64,13 +64,13 @@ impl StepState {
     }
 
     /// Whether the latency has been growing since the warm-up.
-    pub(super) fn trend(&self, run: &RunSettings) -> Trend {
+    pub(super) fn trend(&self, spec: &RunSpec) -> Trend {
         // Commits aren't recorded while a consumer is catching up after its pause, and the
         // remaining commits aren't enough to show a trend.
         if self.timeline.is_paused_while_sending() {
             return Trend::Unknown;
         }
-        let trend = Lateness::trend(&self.roles.lateness(run), self.warmup_end(run));
+        let trend = Lateness::trend(&self.roles.lateness(spec), self.warmup_end(spec));
 
         // A flat trend proves nothing if an interruption stopped a process early, because the
         // slowest commits are then missing from the data.
@@ -82,12 +82,12 @@ impl StepState {
     }
 
     /// Finds a lasting rise or drop of the latency during the run. Uncertain shifts are ignored.
-    pub(super) fn latency_shift(&self, run: &RunSettings) -> Option<LatencyShift> {
+    pub(super) fn latency_shift(&self, spec: &RunSpec) -> Option<LatencyShift> {
         let shift = self
             .roles
-            .lateness(run)
+            .lateness(spec)
             .iter()
-            .filter_map(|lateness| lateness.shift(self.warmup_end(run)))
+            .filter_map(|lateness| lateness.shift(self.warmup_end(spec)))
             .find(|shift| shift.is_certain)?;
         Some(LatencyShift {
             after_seconds: shift.at - self.start_seconds(),
@@ -101,8 +101,8 @@ impl StepState {
     }
 
     /// The end of the warm-up, in seconds since the anchor.
-    fn warmup_end(&self, run: &RunSettings) -> f64 {
-        self.start_seconds() + run.warmup_seconds
+    fn warmup_end(&self, spec: &RunSpec) -> f64 {
+        self.start_seconds() + spec.timing.warmup_seconds
     }
 
     /// Records a process's event or exit. Returns an error if the process has failed.
@@ -160,9 +160,14 @@ impl StepState {
             Event::Loads(loads) => process.loads = Some(loads),
             Event::Transfers(transfers) => process.transfers = transfers,
             Event::Lateness { commits } => process.commits = commits,
+            Event::Lost { messages } => process.lost_messages = Some(messages),
+            Event::Subscription(summary) if summary.activity.removed_versions > 0 => {
+                process.lost_messages.get_or_insert(0);
+            }
             Event::Mark(mark) => self.marks.push(mark),
             Event::Maintained(round) => self.retention.push(round),
             Event::Ready
+            | Event::Signalled
             | Event::Preloaded { .. }
             | Event::Checkpointed { .. }
             | Event::Subscription(_) => {}

@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectMeta, ObjectStoreExt, PutMode};
 
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 use s3mq_queue::storage::{Requests, Store, one_line};
 
 #[async_trait]

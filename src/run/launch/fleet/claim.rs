@@ -16,12 +16,12 @@ use uuid::Uuid;
 use super::join::{HELLOS, Registration, build_of, own_name};
 use super::link::retry_if_hung;
 use super::manifest::{Manifest, Phase};
-use super::run::{FLEET, ListedObject, MANIFEST, Run};
+use super::run::{FLEET, ListedObject, MANIFEST, RunPrefix};
 use super::{GRACE, HEARTBEAT, POLL, pause};
-use crate::exit::Failure;
-use crate::model::fleet::Side;
-use crate::terminal::advice::on_same_store;
-use crate::terminal::console::eprint_warning;
+use crate::base::exit::Failure;
+use crate::console::advice::on_same_store;
+use crate::console::terminal::eprint_warning;
+use crate::results::fleet::Side;
 
 /// While a run waits, the roll is called again after this many polls.
 const POLLS_PER_CALL: u32 = 10;
@@ -47,14 +47,14 @@ type Offers = BTreeMap<String, Offer>;
 
 /// The leadership of a run. The manifest has a heartbeat until this is dropped.
 pub(super) struct Claim {
-    run: Run,
+    run: RunPrefix,
     manifest: watch::Sender<Manifest>,
     heartbeat: JoinSet<()>,
 }
 
 impl Claim {
     /// Creates the manifest. Fails if another leader has done so first.
-    pub(super) async fn take(run: &Run, build: &str) -> Result<Self, Failure> {
+    pub(super) async fn take(run: &RunPrefix, build: &str) -> Result<Self, Failure> {
         let id = s3mq_seam::random::id();
         let manifest = Manifest {
             build: build.to_owned(),
@@ -301,7 +301,7 @@ fn workers_taking(side: Side, hellos: &[&Registration]) -> usize {
 }
 
 /// Fails unless the stored manifest has this `id`.
-async fn check_leader(run: &Run, id: Uuid) -> Result<(), Failure> {
+async fn check_leader(run: &RunPrefix, id: Uuid) -> Result<(), Failure> {
     let problem = match run.read::<Value>(MANIFEST).await? {
         Some(manifest) if manifest["id"] == id.to_string() => return Ok(()),
         Some(manifest) if manifest["phase"] == "ended" => "is over".to_owned(),
@@ -318,7 +318,7 @@ async fn check_leader(run: &Run, id: Uuid) -> Result<(), Failure> {
 }
 
 /// Writes the manifest at each change and heartbeat, until the run has ended.
-async fn write_heartbeats(run: Run, mut changes: watch::Receiver<Manifest>) {
+async fn write_heartbeats(run: RunPrefix, mut changes: watch::Receiver<Manifest>) {
     for beat in 1.. {
         let _ = tokio::time::timeout(HEARTBEAT, changes.changed()).await;
         let manifest = Manifest {
@@ -334,7 +334,7 @@ async fn write_heartbeats(run: Run, mut changes: watch::Receiver<Manifest>) {
 }
 
 /// Writes the manifest, unless the run was deleted or has another leader.
-async fn write_if_leading(run: &Run, manifest: &Manifest) -> Result<(), Failure> {
+async fn write_if_leading(run: &RunPrefix, manifest: &Manifest) -> Result<(), Failure> {
     check_leader(run, manifest.id).await?;
     run.write(MANIFEST, manifest).await
 }

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use futures::TryStreamExt;
 use futures::stream::FuturesUnordered;
 
-use super::Run;
+use super::RunPrefix;
 use super::clocks::{self, Beacon, BeaconWrites, ClockSync, Probe};
 use super::member::Member;
 use super::protocol::Order;
-use crate::exit::Failure;
-use crate::model::hosts::RoundTrips;
+use crate::base::exit::Failure;
+use crate::results::hosts::RoundTrips;
 use s3mq_clock::Anchor;
 
 /// The maximum number of attempts to compare clocks. An attempt may read stale counts, because a
@@ -29,7 +29,7 @@ pub(super) struct ClockComparison {
 impl ClockComparison {
     /// Compares the clocks of `members` and the leader's `clock`.
     pub(super) async fn measure(
-        run: &Run,
+        run: &RunPrefix,
         members: &[&Member],
         clock: &Anchor,
     ) -> Result<Self, Failure> {
@@ -78,7 +78,7 @@ struct FleetProbes {
 }
 
 impl FleetProbes {
-    async fn take(run: &Run, members: &[&Member], clock: &Anchor) -> Result<Self, Failure> {
+    async fn take(run: &RunPrefix, members: &[&Member], clock: &Anchor) -> Result<Self, Failure> {
         let nearest = members.iter().min_by_key(|member| {
             member
                 .hello

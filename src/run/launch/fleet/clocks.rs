@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::SILENCE;
-use super::run::Run;
-use crate::exit::Failure;
-use crate::model::fleet::Bounds;
+use super::run::RunPrefix;
+use crate::base::exit::Failure;
+use crate::results::fleet::Bounds;
 use s3mq_clock::Anchor;
 
 /// A host reads the beacon for at least `MIN_READING_TIME`, and at least `MIN_READS` times.
@@ -76,23 +76,23 @@ pub(super) struct Beacon {
 }
 
 impl Beacon {
-    pub(super) fn new(run: &Run) -> Self {
+    pub(super) fn new(run: &RunPrefix) -> Self {
         Self {
             id: s3mq_seam::random::id(),
             is_listed: run.bucket.locks_keys(),
         }
     }
 
-    fn directory(self, run: &Run) -> Key {
+    fn directory(self, run: &RunPrefix) -> Key {
         run.key(&format!("fleet/beacons/{}", self.id))
     }
 
-    fn key(self, run: &Run) -> Key {
+    fn key(self, run: &RunPrefix) -> Key {
         self.directory(run).join("count")
     }
 
     /// Reads the count; `None` if the beacon isn't found.
-    async fn read_count(self, run: &Run) -> Result<Option<u64>, Failure> {
+    async fn read_count(self, run: &RunPrefix) -> Result<Option<u64>, Failure> {
         if self.is_listed {
             let objects = run.bucket.list(&self.directory(run)).await?;
             Ok(objects.first().map(|object| object.size))
@@ -118,7 +118,7 @@ pub(super) struct BeaconWrites {
 }
 
 impl BeaconWriter {
-    pub(super) fn start(run: &Run, beacons: &[Beacon], clock: &Anchor) -> Self {
+    pub(super) fn start(run: &RunPrefix, beacons: &[Beacon], clock: &Anchor) -> Self {
         let mut writer = Self::default();
         for &beacon in beacons {
             let writing = keep_writing(run.clone(), beacon, clock.clone(), writer.stop.clone());
@@ -135,7 +135,7 @@ impl BeaconWriter {
 }
 
 async fn keep_writing(
-    run: Run,
+    run: RunPrefix,
     beacon: Beacon,
     clock: Anchor,
     stop: CancellationToken,
@@ -161,7 +161,7 @@ async fn keep_writing(
 
 /// Sets the beacon to `count`, and times the request.
 async fn write_count(
-    run: &Run,
+    run: &RunPrefix,
     beacon: Beacon,
     count: usize,
     clock: &Anchor,
@@ -176,7 +176,7 @@ async fn write_count(
 
 /// Waits until a beacon exists, since its writer may get its order later than this host. Returns
 /// after [`SILENCE`] in any case, because a cache in front of the store may hide the beacon.
-async fn wait_for(run: &Run, beacon: Beacon, pause: Duration) -> Result<(), Failure> {
+async fn wait_for(run: &RunPrefix, beacon: Beacon, pause: Duration) -> Result<(), Failure> {
     let began = Instant::now();
     while began.elapsed() < SILENCE && beacon.read_count(run).await?.is_none() {
         sleep(pause).await;
@@ -186,7 +186,7 @@ async fn wait_for(run: &Run, beacon: Beacon, pause: Duration) -> Result<(), Fail
 
 /// Waits for a beacon, reads it repeatedly, and times each request.
 pub(super) async fn read(
-    run: &Run,
+    run: &RunPrefix,
     beacon: Beacon,
     clock: &Anchor,
     pause: Duration,

@@ -15,12 +15,12 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::manifest::{Manifest, Phase};
-use super::run::{FLEET, MANIFEST, Run};
+use super::run::{FLEET, MANIFEST, RunPrefix};
 use super::{HeartbeatMonitor, POLL, no_heartbeat, pause};
-use crate::exit::Failure;
-use crate::model::fleet::{Host, Side};
-use crate::model::hosts::StoreAccess;
-use crate::system::machine::Machine;
+use crate::base::exit::Failure;
+use crate::base::system::machine::Machine;
+use crate::results::fleet::{Host, Side};
+use crate::results::hosts::StoreAccess;
 
 /// The directory in which each worker writes its registration, called its "hello".
 pub(super) const HELLOS: &str = "fleet/hello";
@@ -101,7 +101,7 @@ impl Registration {
         format!("{FLEET}/{}/present.json", self.id)
     }
 
-    async fn hello_owner(&self, run: &Run) -> Result<HelloOwner, Failure> {
+    async fn hello_owner(&self, run: &RunPrefix) -> Result<HelloOwner, Failure> {
         match run.poll::<Value>(&self.hello_object()).await? {
             Some(hello) if hello["id"] == self.id.to_string() => Ok(HelloOwner::ThisProcess),
             Some(_) => Ok(HelloOwner::AnotherProcess),
@@ -110,7 +110,7 @@ impl Registration {
     }
 
     /// Waits until the leader has chosen this worker. Returns the leader's name for error messages.
-    pub(super) async fn join(&self, run: &Run, timeout: Duration) -> Result<String, Failure> {
+    pub(super) async fn join(&self, run: &RunPrefix, timeout: Duration) -> Result<String, Failure> {
         let first = first_manifest(run, timeout).await?;
         if first["phase"] == "gathering" {
             // Register even if the builds differ, so that the leader can tell the user why this
@@ -129,7 +129,7 @@ impl Registration {
 
     /// Answers roll calls until this worker is chosen, and returns the leader's name. If the worker
     /// can no longer be chosen, it withdraws and fails.
-    async fn answer_roll_calls(&self, run: &Run) -> Result<String, Failure> {
+    async fn answer_roll_calls(&self, run: &RunPrefix) -> Result<String, Failure> {
         let mut heartbeat = HeartbeatMonitor::default();
         let mut answered_call = 0;
         let problem = loop {
@@ -176,7 +176,7 @@ impl Registration {
 
     /// Deletes this worker's answer to the roll call. Also deletes its registration, unless another
     /// process with the same name has overwritten it.
-    pub(super) async fn withdraw(&self, run: &Run) -> Result<(), Failure> {
+    pub(super) async fn withdraw(&self, run: &RunPrefix) -> Result<(), Failure> {
         let mut objects = vec![run.key(&self.answer_object())];
         if self.hello_owner(run).await? == HelloOwner::ThisProcess {
             objects.push(run.key(&self.hello_object()));
@@ -191,7 +191,7 @@ pub(super) fn build_of(object: &Value) -> &str {
 }
 
 /// Waits for the manifest to appear. It stays untyped, because another build may have written it.
-async fn first_manifest(run: &Run, timeout: Duration) -> Result<Value, Failure> {
+async fn first_manifest(run: &RunPrefix, timeout: Duration) -> Result<Value, Failure> {
     let began = Instant::now();
     while began.elapsed() <= timeout {
         if let Some(manifest) = run.poll(MANIFEST).await? {

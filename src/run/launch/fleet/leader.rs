@@ -17,24 +17,24 @@ use super::member::Member;
 use super::protocol::{FILES, Order, RoleFile, files_of};
 use super::results::{Published, TRANSFERS};
 use super::run::PAYLOAD;
-use super::{POLL, Run, locked};
-use crate::exit::{Failure, interrupted};
-use crate::files::partial_name;
-use crate::launch::{Launcher, Worker};
-use crate::model::fleet::{FleetArgs, FleetReport, HostReport, Side};
-use crate::model::hosts::{HostFacts, RateHosts, StoreAccess, WorkerSettings};
-use crate::model::info::RunInfo;
-use crate::model::record::Record;
-use crate::model::result::TransportKind;
-use crate::model::role::{Kind, Role};
-use crate::model::variant::distinct;
-use crate::terminal::advice::{on_same_store, quoted};
-use crate::terminal::console::print_verbatim;
+use super::{POLL, RunPrefix, locked};
+use crate::base::exit::{Failure, interrupted};
+use crate::console::advice::{on_same_store, quoted};
+use crate::console::terminal::print_verbatim;
+use crate::results::files::partial_name;
+use crate::results::fleet::{FleetArgs, FleetReport, HostReport, Side};
+use crate::results::hosts::{HostFacts, RateHosts, StoreAccess};
+use crate::results::record::Record;
+use crate::run::launch::{Launcher, Worker};
+use crate::spec::TransportKind;
+use crate::spec::info::{RunInfo, WorkerSettings};
+use crate::spec::role::{Kind, Role};
+use crate::spec::variant::distinct;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Requests, Store};
 
 pub(crate) struct Leader {
-    run: Run,
+    run: RunPrefix,
     claim: Claim,
     members: Vec<Member>,
     /// Each member's share of the current rate.
@@ -114,7 +114,7 @@ impl Leader {
         store.probe_key_lock(&place.prefix);
         let timeout = args.join_timeout_seconds.as_duration();
         let leader = Self::gather_workers(
-            Run::new(store, &place.prefix),
+            RunPrefix::new(store, &place.prefix),
             &info.origin.version,
             workers.into(),
             timeout,
@@ -131,7 +131,7 @@ impl Leader {
 
     /// Claims the run and admits its workers. If admitting fails, the run is ended.
     pub(super) async fn gather_workers(
-        run: Run,
+        run: RunPrefix,
         build: &str,
         workers: usize,
         timeout: Duration,

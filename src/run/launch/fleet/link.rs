@@ -17,10 +17,10 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::run::Run;
+use super::run::RunPrefix;
 use super::{HEARTBEAT, HeartbeatMonitor, POLL, locked, no_heartbeat, pause};
-use crate::exit::Failure;
-use crate::model::json;
+use crate::base::exit::Failure;
+use crate::base::json;
 
 /// The content of the object that a host writes.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ impl<T> Inbox<T> {
 /// Opens a link that writes the object `ours` and polls the object `theirs`. `peer` names the other
 /// host in errors.
 pub(super) fn open<T: DeserializeOwned + Send + 'static>(
-    run: &Run,
+    run: &RunPrefix,
     peer: String,
     ours: String,
     theirs: String,
@@ -127,7 +127,11 @@ pub(super) fn open<T: DeserializeOwned + Send + 'static>(
 }
 
 /// Writes our envelope at each heartbeat and for each urgent message, until a write fails.
-async fn write_envelopes(run: &Run, name: &str, outbox: &Outbox) -> Result<Infallible, Failure> {
+async fn write_envelopes(
+    run: &RunPrefix,
+    name: &str,
+    outbox: &Outbox,
+) -> Result<Infallible, Failure> {
     loop {
         tokio::select! {
             biased;
@@ -142,7 +146,7 @@ async fn write_envelopes(run: &Run, name: &str, outbox: &Outbox) -> Result<Infal
 
 /// Polls the other host's envelope and delivers its new messages, until the link breaks.
 async fn read_envelopes<T: DeserializeOwned>(
-    run: &Run,
+    run: &RunPrefix,
     name: &str,
     peer: &str,
     outbox: &Outbox,
@@ -188,7 +192,7 @@ impl Envelope {
 /// Retries a request that hangs, and gives up after the stall timeout. Each attempt has a short
 /// timeout, so that a retry comes before the other host declares this host lost.
 pub(super) async fn retry_if_hung<T, F: Future<Output = Result<T, Failure>>>(
-    run: &Run,
+    run: &RunPrefix,
     request: impl Fn() -> F,
 ) -> Result<T, Failure> {
     const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::run::{MANIFEST, Run};
+use super::run::{MANIFEST, RunPrefix};
 use super::{POLL, SILENCE, pause};
-use crate::exit::Failure;
+use crate::base::exit::Failure;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Manifest {
@@ -35,7 +35,7 @@ pub(super) enum Phase {
 }
 
 /// Whether the manifest can be read, and says that the run has ended.
-pub(super) async fn is_over(run: &Run) -> bool {
+pub(super) async fn is_over(run: &RunPrefix) -> bool {
     match run.read::<Manifest>(MANIFEST).await {
         Ok(Some(manifest)) => manifest.phase == Phase::Ended,
         Ok(None) | Err(_) => false,
@@ -44,7 +44,7 @@ pub(super) async fn is_over(run: &Run) -> bool {
 
 /// Fails if the run's leader is alive. A live leader changes the manifest with each heartbeat, so
 /// this watches the manifest for changes during the heartbeat timeout, [`SILENCE`].
-pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
+pub(super) async fn refuse_live(run: &RunPrefix) -> Result<(), Failure> {
     let Some(first) = read_unless_ended(run).await? else {
         return Ok(());
     };
@@ -70,7 +70,7 @@ pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
 
 /// Reads the manifest; `None` if there is none, or if the run has ended. The manifest stays
 /// untyped, because another build may have written it.
-async fn read_unless_ended(run: &Run) -> Result<Option<Value>, Failure> {
+async fn read_unless_ended(run: &RunPrefix) -> Result<Option<Value>, Failure> {
     let Some(body) = run.get(MANIFEST).await? else {
         return Ok(None);
     };

@@ -12,12 +12,12 @@ use tokio::task::JoinSet;
 
 use super::link::{self, Inbox, Outbox};
 use super::protocol::{Answer, Order, Report, RoleId, WorkerCommand, orders_of, reports_of};
-use super::{GRACE, Registration, Run, locked};
-use crate::exit::Failure;
-use crate::launch::Worker;
-use crate::model::events::{Event, Requests};
-use crate::model::role::{Instruction, Role};
-use crate::process::child::ChildEvent;
+use super::{GRACE, Registration, RunPrefix, locked};
+use crate::base::exit::Failure;
+use crate::console::process::child::ChildEvent;
+use crate::results::events::{Event, Requests};
+use crate::run::launch::Worker;
+use crate::spec::role::{Instruction, Role};
 
 /// A worker that the leader has admitted.
 pub(super) struct Member {
@@ -40,7 +40,7 @@ struct Routes {
 }
 
 impl Member {
-    pub(super) fn new(run: &Run, hello: Registration) -> Self {
+    pub(super) fn new(run: &RunPrefix, hello: Registration) -> Self {
         let name = format!("worker {}", hello.host.name);
         let (outbox, inbox) =
             link::open(run, name.clone(), orders_of(hello.id), reports_of(hello.id));
@@ -192,12 +192,9 @@ impl Worker for RemoteRole {
         let command = match instruction {
             Instruction::StartAt { unix_us } => WorkerCommand::StartAt(unix_us),
             Instruction::EndAfter { messages } => WorkerCommand::EndAfter(messages),
+            Instruction::Stop => WorkerCommand::AskToEnd,
         };
         self.send(command);
-    }
-
-    fn ask_to_end(&mut self) {
-        self.send(WorkerCommand::AskToEnd);
     }
 
     async fn end(mut self: Box<Self>) {

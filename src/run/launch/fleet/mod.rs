@@ -27,7 +27,7 @@ use std::time::Duration;
 pub(crate) use join::Registration;
 pub(crate) use leader::Leader;
 pub(crate) use results::{download, results_directory};
-pub(crate) use run::{CleanScope, Run, clean, is_run};
+pub(crate) use run::{CleanScope, RunPrefix, clean, is_run};
 pub(crate) use worker::work;
 
 /// The mean pause between two reads of an object that another host writes.

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::clocks::{Beacon, BeaconWrites, Probe};
-use crate::model::events::{Event, Requests};
-use crate::model::role::Role;
-use crate::system::machine::CpuUsage;
+use crate::base::system::machine::CpuUsage;
+use crate::results::events::{Event, Requests};
+use crate::spec::role::Role;
 
 /// Identifies a role among all the roles that one worker was ordered to start.
 pub(super) type RoleId = usize;
@@ -45,7 +45,7 @@ pub(super) enum Order {
     Leave,
 }
 
-/// A serializable call of a method of [`Worker`](crate::launch::Worker).
+/// A serializable call of a method of [`Worker`](crate::run::launch::Worker).
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum WorkerCommand {

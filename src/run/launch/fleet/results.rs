@@ -9,11 +9,11 @@ use std::time::SystemTime;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path as Key;
 
-use super::run::{RESULTS, Run, key_in, part_name, unwritable};
-use crate::exit::Failure;
-use crate::files::ownership::{PICTURE, REPORT, RateFile, SEARCH, SUMMARY, is_ours};
-use crate::files::prepare_file;
-use crate::model::record::{CommandKind, Record, RunState};
+use super::run::{RESULTS, RunPrefix, key_in, part_name, unwritable};
+use crate::base::exit::Failure;
+use crate::results::files::ownership::{PICTURE, REPORT, RateFile, SEARCH, SUMMARY, is_ours};
+use crate::results::files::prepare_file;
+use crate::results::record::{CommandKind, Record, RunState};
 use s3mq_queue::storage::{Prefix, Store};
 
 /// How many files are transferred at once. Each transfer holds one part of its file in memory.
@@ -52,7 +52,7 @@ impl Published {
     /// and deletes those that no longer exist locally.
     pub(super) async fn update(
         &mut self,
-        run: &Run,
+        run: &RunPrefix,
         directory: &Path,
         record: &Record,
     ) -> Result<(), Failure> {
@@ -98,7 +98,7 @@ impl Published {
 
 /// Uploads these files of `directory`, several at a time.
 async fn upload_all(
-    run: &Run,
+    run: &RunPrefix,
     directory: &Path,
     files: LocalFiles,
 ) -> Result<Vec<(String, StoredFile)>, Failure> {
@@ -111,7 +111,7 @@ async fn upload_all(
 }
 
 /// The keys of these parts of a result file.
-fn part_keys(run: &Run, name: &str, parts: Range<u32>) -> impl Iterator<Item = Key> {
+fn part_keys(run: &RunPrefix, name: &str, parts: Range<u32>) -> impl Iterator<Item = Key> {
     parts.map(|part| run.key(&part_name(&object_name(name), part)))
 }
 
@@ -171,11 +171,11 @@ pub(crate) fn results_directory(prefix: &Prefix) -> Key {
 
 /// Copies the results of a run into a directory, without the raw latencies, which no report needs.
 pub(crate) async fn download(store: &Store, prefix: &Prefix, into: &Path) -> Result<(), Failure> {
-    fetch(&Run::new(store.clone(), prefix), into).await
+    fetch(&RunPrefix::new(store.clone(), prefix), into).await
 }
 
 /// Like [`download`], for a run in any bucket.
-pub(super) async fn fetch(run: &Run, into: &Path) -> Result<(), Failure> {
+pub(super) async fn fetch(run: &RunPrefix, into: &Path) -> Result<(), Failure> {
     let mut files = run.list(RESULTS).await?;
     files.retain(|name| !name.contains(".part-") && !name.ends_with(".raw.csv"));
     if files.is_empty() {

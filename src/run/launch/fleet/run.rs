@@ -20,8 +20,8 @@ use tokio::time::sleep;
 
 use super::bucket::Bucket;
 use super::manifest::refuse_live;
-use crate::exit::Failure;
-use crate::files::PartialFile;
+use crate::base::exit::Failure;
+use crate::results::files::PartialFile;
 use s3mq_queue::storage::{Prefix, Store};
 
 /// The object that names the run's leader and its current phase.
@@ -58,18 +58,18 @@ pub(super) struct ListedObject {
 
 /// The bucket and the prefix that hold a run's objects. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Run {
+pub(crate) struct RunPrefix {
     pub(super) bucket: Arc<dyn Bucket>,
     prefix: Prefix,
 }
 
-impl fmt::Display for Run {
+impl fmt::Display for RunPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the run {}", self.prefix)
     }
 }
 
-impl Run {
+impl RunPrefix {
     pub(crate) fn new(bucket: impl Bucket + 'static, prefix: &Prefix) -> Self {
         Self {
             bucket: Arc::new(bucket),
@@ -264,7 +264,7 @@ pub(super) fn unwritable(error: io::Error) -> Failure {
 
 /// Whether a fleet's run has left a manifest or temporary objects below `prefix`.
 pub(crate) async fn is_run(store: &Store, prefix: &Prefix) -> Result<bool, Failure> {
-    let run = Run::new(store.clone(), prefix);
+    let run = RunPrefix::new(store.clone(), prefix);
     Ok(run.get(MANIFEST).await?.is_some() || !run.list(FLEET).await?.is_empty())
 }
 
@@ -281,5 +281,5 @@ pub(crate) async fn clean(
     prefix: &Prefix,
     scope: CleanScope,
 ) -> Result<usize, Failure> {
-    Run::new(store.clone(), prefix).clean(scope).await
+    RunPrefix::new(store.clone(), prefix).clean(scope).await
 }

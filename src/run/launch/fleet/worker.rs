@@ -21,20 +21,20 @@ use super::protocol::{
     Answer, Order, Report, RoleFile, RoleId, WorkerCommand, files_of, orders_of, reports_of,
 };
 use super::run::{PAYLOAD, unwritable};
-use super::{GRACE, Registration, Run, clocks};
-use crate::exit::{Failure, interrupted};
-use crate::files::{finish_partial, remove_with_partial};
-use crate::launch::{Launcher, Worker};
-use crate::model::config::ConsumerFiles;
-use crate::model::events::{Event, Requests};
-use crate::model::role::{Instruction, Kind, Paths, Role};
-use crate::process::child::ChildEvent;
-use crate::system::machine::CpuUsage;
+use super::{GRACE, Registration, RunPrefix, clocks};
+use crate::base::exit::{Failure, interrupted};
+use crate::base::system::machine::CpuUsage;
+use crate::console::process::child::ChildEvent;
+use crate::results::events::{Event, Requests};
+use crate::results::files::{finish_partial, remove_with_partial};
+use crate::run::launch::{Launcher, Worker};
+use crate::spec::options::ConsumerFiles;
+use crate::spec::role::{Instruction, Kind, Paths, Role};
 use s3mq_clock::Anchor;
 
 /// Joins a run, and carries out orders until the leader ends the run. `clock` is this host's clock.
 pub(crate) async fn work(
-    run: &Run,
+    run: &RunPrefix,
     hello: &Registration,
     launcher: &dyn Launcher,
     clock: Anchor,
@@ -107,7 +107,7 @@ fn create_scratch_directory() -> Result<TempDir, Failure> {
 
 /// The state of a worker that has joined a run.
 struct Session<'a> {
-    run: &'a Run,
+    run: &'a RunPrefix,
     launcher: &'a dyn Launcher,
     clock: Anchor,
     directory: &'a Path,
@@ -259,8 +259,8 @@ impl Session<'_> {
         }
         let paths = Paths {
             payload: role
-                .info
-                .content
+                .spec
+                .workload
                 .payload_file
                 .as_ref()
                 .map(|_| self.payload()),
@@ -363,7 +363,7 @@ async fn apply_command(
         WorkerCommand::EndAfter(messages) => {
             worker.instruct(Instruction::EndAfter { messages }).await;
         }
-        WorkerCommand::AskToEnd => worker.ask_to_end(),
+        WorkerCommand::AskToEnd => worker.instruct(Instruction::Stop).await,
         WorkerCommand::End => return Err("it was ended".to_owned()),
     }
     Ok(())

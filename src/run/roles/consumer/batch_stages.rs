@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::measure::{Meter, Run, Stage};
+use crate::base::measure::{Meter, Repeats, Stage};
 use crate::transport::Stamps;
 
 /// Records how long the messages of one batch spent in each stage. To save histogram updates, a
@@ -17,13 +17,13 @@ pub(super) struct BatchStages<'a> {
     measured: u64,
 }
 
-/// Run-length encoders for the durations that vary between the messages of a batch.
+/// Repeats-length encoders for the durations that vary between the messages of a batch.
 #[derive(Default)]
 struct Runs {
-    handed_over: Run,
-    sealed: Run,
-    delivered: Run,
-    since_handed_over: Run,
+    handed_over: Repeats,
+    sealed: Repeats,
+    delivered: Repeats,
+    since_handed_over: Repeats,
 }
 
 impl<'a> BatchStages<'a> {
@@ -146,7 +146,7 @@ impl Runs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use s3mq_queue::ProducerStamps;
+    use s3mq_queue::command::ProducerStamps;
     use strum::VariantArray;
 
     /// The means of the stages of one message with these ten stamps after it was due.

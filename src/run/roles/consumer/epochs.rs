@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::model::events::{OpenStream, ProducerEpoch};
+use crate::results::events::{OpenStream, ProducerEpoch};
 use crate::transport::EndOfStream;
 
 /// The times of a first and a last commit, in Unix microseconds of the producers' clocks.

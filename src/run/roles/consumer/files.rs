@@ -4,11 +4,12 @@ use std::io::{self, Write};
 use std::marker::PhantomData;
 use std::path::Path;
 
-use crate::files::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
-use crate::measure::{PercentileRow, Sample};
-use crate::model::events::Event;
-use crate::model::result::FORMAT_VERSION;
-use crate::model::settings::ConsumerSettings;
+use crate::base::measure::{PercentileRow, Sample};
+use crate::results::events::Event;
+use crate::results::files::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
+use crate::results::result::FORMAT_VERSION;
+use crate::spec::settings::ConsumerSettings;
+use crate::spec::workload::Arrival;
 use crate::transport::Delivery;
 
 /// The callbacks through which a consumer outputs its measurements. An error from a callback ends
@@ -54,25 +55,25 @@ impl<Batch: Delivery> Files<Batch> {
         settings: &ConsumerSettings,
         report: impl FnMut(Event) + Send + 'static,
     ) -> io::Result<Self> {
-        let output = &settings.output;
-        let journal_columns = if settings.has_subscription() {
+        let spec = &settings.spec;
+        let journal_columns = if settings.subscription.is_some() {
             Batch::JOURNAL_COLUMNS
         } else {
             None
         };
 
         let mut raw = None;
-        if let Some(path) = &output.files.raw_output_path {
+        if let Some(path) = &settings.files.raw_output_path {
             let mut file = create_file(path)?;
             let more_columns = journal_columns.unwrap_or_default();
             writeln!(file, "due_us,received_us{more_columns}")?;
             raw = Some(file);
         }
-        let rows = match &output.files.output_path {
+        let rows = match &settings.files.output_path {
             Some(path) => Some(RateCsv::new(create_file(path)?)?),
             None => None,
         };
-        let hlog = match &output.files.hlog_output_path {
+        let hlog = match &settings.files.hlog_output_path {
             Some(path) => Some(Hlog::new(create_file(path)?)?),
             None => None,
         };
@@ -85,13 +86,13 @@ impl<Batch: Delivery> Files<Batch> {
             run: HlogRun {
                 format_version: FORMAT_VERSION,
                 store_server: None,
-                client: output.client,
+                client: spec.client(),
                 message_bytes: 0,
-                commit_interval: output.commit_interval,
-                poll: output.poll,
-                poll_interval_ms: settings.receiver.poll.interval().as_secs_f64() * 1e3,
+                commit_interval: spec.commit_interval(),
+                poll: spec.poll_policy(),
+                poll_interval_ms: spec.polling().interval().as_secs_f64() * 1e3,
                 consumers: 1,
-                has_bursts: output.has_bursts,
+                has_bursts: spec.workload.arrival == Arrival::Burst,
             },
             report: Box::new(report),
             batch: PhantomData,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::measure::{Commit, Lateness, Pacing};
+use crate::base::measure::{Commit, Lateness, Pacing};
 use crate::transport::Head;
 use s3mq_clock::Anchor;
 

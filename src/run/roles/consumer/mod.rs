@@ -21,11 +21,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::Timeout;
 use super::bench_link::BenchLink;
-use crate::exit::Failure;
-use crate::model::events::{Consumed, ConsumerSummary, Ended, Event, progress_ticks};
-use crate::model::lease::LeaseLoss;
-use crate::model::settings::ConsumerSettings;
-use crate::system::machine::paused_within;
+use crate::base::exit::Failure;
+use crate::base::system::machine::paused_within;
+use crate::results::events::{Consumed, ConsumerSummary, Ended, Event, progress_ticks};
+use crate::results::lease::LeaseLoss;
+use crate::spec::settings::ConsumerSettings;
 use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until};
 
 pub(crate) use files::{Files, Sink};
@@ -51,9 +51,7 @@ pub(crate) async fn run<T: Topic>(
             files.report(Event::Received(Box::new(interval.into())));
         }
     };
-    let receiver = topic
-        .receiver(&settings.receiver, &settings.anchor, stop, &mut report)
-        .await?;
+    let receiver = topic.receiver(settings, stop, &mut report).await?;
 
     let consumed = consume(
         settings,
@@ -110,7 +108,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         stop,
         bench,
         ticks: progress_ticks(),
-        idle: Idle::begin(settings.receiver.wait_timeout, receiver.health()),
+        idle: Idle::begin(settings.wait_timeout, receiver.health()),
         receiver: &mut receiver,
         tally: &mut tally,
         sink: &mut *sink,
@@ -211,14 +209,21 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
             Received::Batch(batch) => self.on_batch(batch).await?,
             Received::Lost(lost) => {
                 self.tally.record_lost(lost);
+                self.tally.report_losses(self.sink);
                 self.note_activity();
             }
             Received::Resumed(at_us) => {
                 self.tally.end_pause(at_us);
                 self.note_activity();
             }
-            Received::Skipped(stream, numbers) => self.tally.ledger.skipped(&stream, numbers),
-            Received::End(end) => self.tally.record_end(&end),
+            Received::Skipped(stream, numbers) => {
+                self.tally.ledger.skipped(&stream, numbers);
+                self.tally.report_losses(self.sink);
+            }
+            Received::End(end) => {
+                self.tally.record_end(&end);
+                self.tally.report_losses(self.sink);
+            }
             Received::Nothing => {}
         }
         Ok(())
@@ -236,7 +241,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         if !self.is_warmup_placed {
             if let Some(due_us) = self.first_due_us().await {
                 self.tally.meter.begin_at(due_us);
-            } else if self.settings.has_subscription() {
+            } else if self.settings.subscription.is_some() {
                 warmup::place_for_subscription(&mut self.tally.meter, &batch);
             }
             self.is_warmup_placed = true;
@@ -310,7 +315,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     async fn check_end(&mut self, seen: Seen) -> Result<Option<Ended>, ConsumeError<Error>> {
         let until = match self.settings.expected_messages {
             Some(messages) => Until::Messages(messages),
-            None => Until::Producers(self.settings.producers),
+            None => Until::Producers(self.settings.producers()),
         };
         // `has_all` may send requests, and a consumer that was stopped has no time to await them.
         let has_all = tokio::select! {
@@ -342,7 +347,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         if self.has_received {
             self.settings.drain_timeout
         } else {
-            self.settings.receiver.wait_timeout
+            self.settings.wait_timeout
         }
     }
 

@@ -3,10 +3,10 @@
 //! A bench closes an interval only once all roles have reported it. A standby may wait for the
 //! whole run, so it reports empty intervals meanwhile.
 
-use crate::measure::Latencies;
-use crate::model::events::ReceivedInterval;
-use crate::model::settings::ConsumerSettings;
-use crate::system::machine::rss_bytes;
+use crate::base::measure::Latencies;
+use crate::base::system::machine::rss_bytes;
+use crate::results::events::ReceivedInterval;
+use crate::spec::settings::ConsumerSettings;
 
 pub(super) struct EmptyIntervals<'a> {
     settings: &'a ConsumerSettings,
@@ -40,7 +40,7 @@ impl<'a> EmptyIntervals<'a> {
 
 /// The index of the timeline's interval that is running now.
 pub(super) fn current_interval(settings: &ConsumerSettings) -> i64 {
-    let interval_us = (settings.timeline_interval.as_micros() as i64).max(1);
+    let interval_us = settings.interval_us();
     let anchor = &settings.anchor;
     anchor.since_us(anchor.now_us()).div_euclid(interval_us)
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::exit::{Exit, Failure};
-use crate::model::events::{ConsumerSummary, Ended, OpenStream};
-use crate::model::settings::ConsumerSettings;
-use crate::model::units::grouped;
-use crate::terminal::console::{eprint_warning, eprint_wrapped};
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::grouped;
+use crate::console::terminal::{eprint_warning, eprint_wrapped};
+use crate::results::events::{ConsumerSummary, Ended, OpenStream};
+use crate::spec::settings::ConsumerSettings;
 
 /// Prints the warnings about a consumer's run, and decides whether the run has failed.
 pub(crate) fn outcome(
@@ -55,13 +55,13 @@ pub(crate) fn outcome(
             "{} had not ended its stream when the {} expected by --producers had: not all of the \
              queue was read; give --producers {}",
             producer_names(&sending),
-            settings.producers,
-            settings.producers + sending.len()
+            settings.producers(),
+            settings.producers() + sending.len()
         ))),
         Ended::WaitTimeout => Err(Failure::runtime(format!(
             "no message came to `{topic}` in {} s; start a producer there \
              (--wait-timeout-seconds waits longer)",
-            seconds(settings.receiver.wait_timeout)
+            seconds(settings.wait_timeout)
         ))),
         Ended::DrainTimeout => {
             let expected = settings
@@ -123,7 +123,6 @@ fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
 /// be untrue beside a deleted version, whose messages can't be counted.
 fn list_faults(summary: &ConsumerSummary) -> String {
     let counts = [
-        (summary.lost(), "lost"),
         (summary.lost_files, "files unreadable"),
         (
             summary.removed_versions(),
@@ -138,6 +137,9 @@ fn list_faults(summary: &ConsumerSummary) -> String {
         (summary.unreadable, "of s3mq's own without a readable stamp"),
     ];
     let mut faults = Vec::new();
+    if summary.lost() > 0 {
+        faults.push(format!("{} lost", summary.lost_in_words()));
+    }
     for (count, fault) in counts {
         if count > 0 {
             faults.push(format!("{count} {fault}"));

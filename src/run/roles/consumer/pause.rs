@@ -6,7 +6,7 @@
 //! from before the pause, and the last message of each batch is compared with it. Messages received
 //! while catching up are excluded from all latency figures, because the pause made them late.
 
-use crate::model::events::PauseSummary;
+use crate::results::events::PauseSummary;
 
 /// Tracks a consumer from the start of its pause until it has caught up. Times are in Unix
 /// microseconds.

@@ -11,13 +11,13 @@ use super::lateness::{LatenessTracker, Sealed};
 use super::opening::current_interval;
 use super::pause::CatchUp;
 use super::recovery::Recovery;
-use crate::measure::{Follows, Ledger, Meter};
-use crate::model::events::{
+use crate::base::measure::{Follows, Ledger, Meter};
+use crate::base::system::machine::{ResourceUsage, rss_bytes};
+use crate::results::events::{
     Averaged, Consumed, ConsumerSummary, Ended, Event, ProducerEpoch, ReceivedInterval, share_left,
 };
-use crate::model::settings::ConsumerSettings;
-use crate::model::workload::{UNSTAMPED_PRODUCER, due_us};
-use crate::system::machine::{ResourceUsage, rss_bytes};
+use crate::spec::settings::ConsumerSettings;
+use crate::spec::workload::{UNSTAMPED_PRODUCER, due_us};
 use crate::transport::{Closed, Delivery, EndOfStream, Head, Health, Lost};
 use s3mq_clock::{Anchor, monotonic_ns};
 
@@ -64,7 +64,7 @@ pub(super) struct Tally<'a> {
 
 impl<'a> Tally<'a> {
     pub(super) fn new(settings: &'a ConsumerSettings, follows: Follows, started_ns: u64) -> Self {
-        let interval_us = (settings.timeline_interval.as_micros() as i64).max(1);
+        let interval_us = settings.interval_us();
         Self {
             settings,
             started_ns,
@@ -96,7 +96,9 @@ impl<'a> Tally<'a> {
 
     /// Enables the tracking of each commit's lateness, which a bench needs for its verdict.
     pub(super) fn track_lateness(&mut self) {
-        self.lateness = Some(LatenessTracker::new(self.settings.receiver.commit_interval));
+        self.lateness = Some(LatenessTracker::new(
+            self.settings.spec.commit_interval().as_duration(),
+        ));
     }
 
     /// Counts and measures a batch, and passes it on to `sink`.
@@ -301,6 +303,15 @@ impl<'a> Tally<'a> {
         }
     }
 
+    /// Reports any losses so far, so that they are known even if this process is killed.
+    pub(super) fn report_losses(&self, sink: &mut impl Sink) {
+        let numbered = self.ledger.integrity().lost();
+        let messages = numbered.saturating_add(self.lost_untracked);
+        if messages > 0 || self.lost_files > 0 {
+            sink.report(Event::Lost { messages });
+        }
+    }
+
     /// The number of messages that were either received or are known to be lost.
     pub(super) fn accounted_for(&self) -> u64 {
         self.received.saturating_add(self.lost_rows)
@@ -445,7 +456,7 @@ impl<'a> Tally<'a> {
         let knows_ends = ended == Ended::EndOfStream && !self.ledger.is_part();
         let open_streams = if knows_ends {
             self.epochs
-                .open_streams(self.settings.receiver.commit_interval)
+                .open_streams(self.settings.spec.commit_interval().as_duration())
         } else {
             Vec::new()
         };
@@ -467,7 +478,7 @@ impl<'a> Tally<'a> {
             warmup,
             beyond_window,
             latency: total.latencies.summary(),
-            percentiles: self.settings.args.percentiles.of(&total.latencies),
+            percentiles: self.settings.spec.timing.percentiles.of(&total.latencies),
             latency_since_handed_over: total.since_handed_over.summary(),
             stages: total.stages.summary(),
             negative_latencies: total.latencies.negative(),

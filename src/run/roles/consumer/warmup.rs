@@ -8,7 +8,7 @@
 //! at the first message received. That default suits a consumer without a subscription, since the
 //! user has chosen where it starts.
 
-use crate::measure::Meter;
+use crate::base::measure::Meter;
 use crate::transport::Delivery;
 
 /// Sets the warm-up period when a subscription's consumer gets its `first` delivery. This is only

@@ -5,11 +5,14 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::model::settings::ProducerSettings;
-use crate::model::workload::{Keys, Payload, Records, RowTable};
+use crate::spec::settings::ProducerSettings;
+use crate::spec::workload::{MAX_BATCH_BYTES, MessageKeys, Payload, Records, RowTable};
 use crate::transport::{Batch, Batcher};
 use s3mq_clock::Anchor;
 use s3mq_seam::random;
+
+/// How often a full batch that waits for the transport is checked.
+const BACKPRESSURE_CHECK_NS: u64 = 1_000_000;
 
 /// The content of messages.
 #[derive(Debug)]
@@ -24,15 +27,13 @@ pub(super) enum Content {
 
 impl Content {
     pub(super) fn new(settings: &ProducerSettings) -> Self {
-        match (&settings.records, &settings.rows) {
+        match (
+            &settings.records,
+            settings.spec.rows().map(|rows| &rows.table),
+        ) {
             (Some(records), Some(table)) => Self::Rows(records.clone(), table.clone()),
             (Some(records), None) => Self::Records(records.clone()),
-            (None, _) => Self::Stamped(Payload::with_ratio(
-                settings.message.message_size,
-                settings.message.payload,
-                settings.compression_ratio,
-                random::number(),
-            )),
+            (None, _) => Self::Stamped(settings.spec.workload.message.generator(random::number())),
         }
     }
 
@@ -63,7 +64,7 @@ pub(super) struct Cutter {
     /// `cut_batches`.
     pub committing: watch::Receiver<u64>,
     /// The messages' keys, if they have any.
-    pub keys: Option<Keys>,
+    pub keys: Option<MessageKeys>,
     pub policy: CutPolicy,
 }
 
@@ -96,7 +97,8 @@ impl Cutter {
     ) -> Result<(), QueueClosed> {
         match content {
             Content::Stamped(payload) => {
-                if !self.batcher.fits_bytes(payload.message_bytes()) {
+                let bytes = payload.message_bytes();
+                if !self.batcher.fits_bytes(bytes) || self.is_full_for(bytes) {
                     self.cut()?;
                 }
                 self.batcher
@@ -136,7 +138,7 @@ impl Cutter {
         due_us: i64,
     ) -> Result<(), QueueClosed> {
         let record = records.message_at(number);
-        let key = self.keys.map(|keys| keys.key_at(number));
+        let key = self.keys.as_ref().and_then(|keys| keys.drawn_at(number));
         self.make_room_for(record)?;
         table
             .push(&mut self.batcher.batch, record, due_us, key)
@@ -147,10 +149,23 @@ impl Cutter {
     /// Closes the batch and starts a new one, if `record` doesn't fit.
     fn make_room_for(&mut self, record: &[u8]) -> Result<(), QueueClosed> {
         let key_bytes = 0;
-        if self.batcher.fits(1, record.len(), key_bytes) {
+        if self.batcher.fits(1, record.len(), key_bytes) && !self.is_full_for(record.len()) {
             return Ok(());
         }
         self.cut()
+    }
+
+    /// Whether `bytes` more would exceed the usual size of a batch, while the transport is ready
+    /// for one. A batcher with a higher limit grows beyond that size only under backpressure.
+    #[inline]
+    fn is_full_for(&self, bytes: usize) -> bool {
+        self.batcher.batch.bytes() + bytes > MAX_BATCH_BYTES && !self.is_held_up()
+    }
+
+    /// Whether backpressure has let the batch grow beyond the usual size.
+    fn has_grown(&self) -> bool {
+        let batch = &self.batcher.batch;
+        batch.bytes() > MAX_BATCH_BYTES && batch.len() > 1
     }
 
     /// The time at which [`cut_if_due`](Self::cut_if_due) must next be called, even if no message
@@ -158,6 +173,8 @@ impl Cutter {
     pub(super) fn next_cut_ns(&self) -> u64 {
         if self.policy == CutPolicy::Eager && self.batcher.batch.is_empty() {
             u64::MAX
+        } else if self.has_grown() {
+            s3mq_clock::monotonic_ns() + BACKPRESSURE_CHECK_NS
         } else {
             self.batcher.cadence.boundary_ns()
         }
@@ -183,6 +200,9 @@ impl Cutter {
     /// As a side effect, this schedules the next check.
     fn is_due(&mut self, now_ns: u64) -> bool {
         let is_held_up = self.is_held_up();
+        if self.has_grown() && !is_held_up {
+            return true;
+        }
         match self.policy {
             CutPolicy::EachInterval => self.batcher.is_due(now_ns, is_held_up),
             CutPolicy::Eager => {
@@ -193,7 +213,7 @@ impl Cutter {
         }
     }
 
-    /// Whether there is backpressure: the transport hasn't started to commit an earlier batch. This
+    /// Whether there is backpressure: the transport isn't far enough with an earlier batch. This
     /// is false once the queue has ended, so that the next append is attempted and returns the
     /// queue's error.
     fn is_held_up(&self) -> bool {

@@ -14,17 +14,17 @@ mod timeline;
 use std::time::Duration;
 
 use s3mq_seam::spawn_blocking;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::bench_link::{BenchLink, EarlyEnd};
 use super::process::STOP_GRACE;
-use crate::exit::{Exit, Failure};
-use crate::model::events::{Event, Produced};
-use crate::model::settings::ProducerSettings;
-use crate::model::units::grouped;
-use crate::model::workload::Schedule;
+use crate::base::exit::{Exit, Failure};
+use crate::base::units::grouped;
+use crate::results::events::{Event, Produced};
+use crate::spec::settings::ProducerSettings;
+use crate::spec::workload::Schedule;
 use crate::transport::{Sender, Topic};
 use s3mq_clock::Anchor;
 
@@ -41,12 +41,8 @@ const TIME_TO_REPORT: Duration = Duration::from_millis(500);
 /// When a producer starts its schedule.
 pub(crate) enum Start {
     WhenReady,
-    /// `--start-on-stdin`: at the time in this line, which is a bare number of Unix microseconds.
-    OnStdin {
-        line: oneshot::Receiver<String>,
-        /// The end that a second line may set.
-        early_end: EarlyEnd,
-    },
+    /// `--start-on-stdin`: at the time in the first of these lines, in Unix microseconds.
+    OnStdin(mpsc::UnboundedReceiver<String>),
     /// At the time that the bench gives.
     ByBench(BenchLink),
 }
@@ -56,8 +52,8 @@ impl Start {
     async fn monotonic_ns(self, anchor: &Anchor) -> Result<u64, Failure> {
         match self {
             Self::WhenReady => Ok(s3mq_clock::monotonic_ns()),
-            Self::OnStdin { line, .. } => {
-                let line = line.await.unwrap_or_default();
+            Self::OnStdin(mut lines) => {
+                let line = lines.recv().await.unwrap_or_default();
                 let text = line.trim_start_matches('\u{feff}').trim();
                 let start_ns = text.parse().ok().and_then(|us| anchor.ns_at(us));
                 start_ns.ok_or_else(|| {
@@ -78,8 +74,8 @@ impl Start {
 /// How a producer can be ended before the end of its schedule.
 pub(crate) struct Shutdown<'a> {
     pub(crate) stop: &'a CancellationToken,
-    /// How long a producer that was stopped goes on committing; `None` for as long as it takes.
-    pub(crate) stop_grace: Option<Duration>,
+    /// How long a producer that was stopped goes on committing.
+    pub(crate) stop_grace: Duration,
     pub(crate) early_end: EarlyEnd,
 }
 
@@ -93,12 +89,11 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let early_end = match &start {
         Start::ByBench(bench) => bench.early_end.clone(),
-        Start::OnStdin { early_end, .. } => early_end.clone(),
-        Start::WhenReady => EarlyEnd::default(),
+        Start::WhenReady | Start::OnStdin(_) => EarlyEnd::default(),
     };
     let shutdown = Shutdown {
         stop,
-        stop_grace: Some(STOP_GRACE - TIME_TO_REPORT),
+        stop_grace: STOP_GRACE - TIME_TO_REPORT,
         early_end,
     };
 
@@ -135,13 +130,14 @@ pub(crate) async fn produce<S: Sender>(
     let (interval_sender, mut intervals) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
     let pacer = Pacer {
+        interval: settings.spec.commit_interval().as_duration(),
         settings: settings.clone(),
         start_ns,
         early_end: shutdown.early_end.clone(),
         timeline: Timeline::new(
             &settings.anchor,
             start_ns,
-            settings.timeline_interval,
+            settings.spec.timing.timeline_interval.as_duration(),
             interval_sender,
         ),
         content: Content::new(settings),
@@ -186,8 +182,11 @@ pub(crate) async fn produce<S: Sender>(
     reporter.record(std::mem::take(&mut sent.acknowledged));
     reporter.report_traffic(&mut sent.traffic);
 
-    let schedule = settings.schedule.at_most(shutdown.early_end.messages());
-    let planned = planned_messages(schedule, &paced).await;
+    let schedule = settings
+        .schedule
+        .clone()
+        .at_most(shutdown.early_end.messages());
+    let planned = planned_messages(schedule.clone(), &paced).await;
     let is_interrupted = !is_finished || (stop.is_cancelled() && paced.handed_over < planned);
     let run = FinishedRun {
         schedule,
@@ -219,12 +218,8 @@ async fn planned_messages(schedule: Schedule, paced: &Paced) -> u64 {
     joined(spawn_blocking(move || share.count_messages_of(messages))).await
 }
 
-/// Completes when `grace` has passed since `stop` was cancelled. Without a grace, it never
-/// completes.
-async fn given_up(stop: &CancellationToken, grace: Option<Duration>) {
-    let Some(grace) = grace else {
-        return std::future::pending().await;
-    };
+/// Completes when `grace` has passed since `stop` was cancelled.
+async fn given_up(stop: &CancellationToken, grace: Duration) {
     stop.cancelled().await;
     tokio::time::sleep(grace).await;
 }

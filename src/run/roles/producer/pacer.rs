@@ -14,10 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::cutter::{Content, CutPolicy, Cutter, QueueClosed};
 use super::timeline::Timeline;
-use crate::measure::{Latencies, Run};
-use crate::model::settings::ProducerSettings;
-use crate::model::workload::{Arrivals, Schedule, Share};
-use crate::roles::bench_link::EarlyEnd;
+use crate::base::measure::{Latencies, Repeats};
+use crate::run::roles::bench_link::EarlyEnd;
+use crate::spec::settings::ProducerSettings;
+use crate::spec::workload::{Arrivals, Schedule, Share};
 use crate::transport::{Batch, Batcher, Cadence};
 
 /// How often due messages are handed over.
@@ -32,6 +32,8 @@ const FLOOD_CHUNK: u64 = 1_000;
 
 pub(super) struct Pacer {
     pub settings: ProducerSettings,
+    /// The time after which a batch is closed.
+    pub interval: Duration,
     pub early_end: EarlyEnd,
     /// The start of the schedule on the monotonic clock, for which the pacer waits.
     pub start_ns: u64,
@@ -69,7 +71,7 @@ impl Pacer {
 
     /// Like [`run`](Self::run), but no message waits for the end of a commit interval.
     pub(super) fn run_eagerly(mut self) -> Paced {
-        self.settings.commit_interval = Duration::from_nanos(EAGER_TICK_NS);
+        self.interval = Duration::from_nanos(EAGER_TICK_NS);
         self.run_with(CutPolicy::Eager)
     }
 
@@ -79,11 +81,12 @@ impl Pacer {
         let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), interval_ns);
         let mut cutter = self.cutter(cadence, policy);
         let stop = self.stop.clone();
-        let takes_turns = !self.settings.commits_together && ahead_ns > 0 && self.shares_schedule();
+        let takes_turns =
+            !self.settings.spec.has_group_commit() && ahead_ns > 0 && self.shares_schedule();
 
         wait_until(self.start_ns, &stop);
         let mut is_sparse = false;
-        let paced = match self.settings.schedule {
+        let paced = match self.settings.schedule.clone() {
             Schedule::Paced {
                 rate,
                 messages,
@@ -123,7 +126,7 @@ impl Pacer {
     }
 
     fn interval_ns(&self) -> u64 {
-        self.settings.commit_interval.as_nanos() as u64
+        self.interval.as_nanos() as u64
     }
 
     /// How long before the start of the schedule the first commit interval begins. With group
@@ -131,11 +134,11 @@ impl Pacer {
     /// producers commit in turns.
     fn first_interval_ahead_ns(&self) -> u64 {
         let interval_ns = self.interval_ns();
-        if self.settings.commits_together {
+        if self.settings.spec.has_group_commit() {
             let anchor = &self.settings.anchor;
             return Cadence::into_shared_interval_ns(anchor, self.start_ns, interval_ns);
         }
-        match self.settings.schedule {
+        match &self.settings.schedule {
             Schedule::Paced { share, .. } => share.commit_offset_ns(interval_ns),
             Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
         }
@@ -143,8 +146,8 @@ impl Pacer {
 
     /// Whether other producers send parts of the same schedule.
     fn shares_schedule(&self) -> bool {
-        match self.settings.schedule {
-            Schedule::Paced { share, .. } => share != Share::WHOLE,
+        match &self.settings.schedule {
+            Schedule::Paced { share, .. } => *share != Share::WHOLE,
             Schedule::Flood { .. } | Schedule::FloodFor(_) => false,
         }
     }
@@ -163,7 +166,7 @@ impl Pacer {
             handed_over_us: 0,
             held_up_ns: 0,
             anchor: self.settings.anchor.clone(),
-            keys: self.settings.keys,
+            keys: self.settings.spec.keys(self.settings.records.as_deref()),
             policy,
             batches: self.batches.clone(),
             cut_batches: 0,
@@ -207,6 +210,8 @@ impl Pacer {
             }
         }
 
+        let elapsed_us = self.settings.anchor.now_us() - start_us;
+        self.timeline.overdue = arrivals.overdue_at(elapsed_us);
         Paced {
             handed_over: arrivals.taken,
             is_complete: arrivals.is_over(),
@@ -227,11 +232,12 @@ impl Pacer {
         now_ns: u64,
     ) -> Result<(), QueueClosed> {
         let elapsed_us = ((now_ns - self.start_ns) / 1_000) as i64;
-        self.timeline.advance(now_ns);
+        self.timeline
+            .advance(now_ns, |us| arrivals.overdue_at(us - start_us));
         cutter.hand_over_at(self.settings.anchor.at_us(now_ns));
 
         let held_up_before_ns = cutter.held_up_ns;
-        let mut equal_delays = Run::default();
+        let mut equal_delays = Repeats::default();
         let mut pushed = Ok(());
         while cutter.held_up_ns == held_up_before_ns
             && let Some(due) = arrivals.take_due(elapsed_us)
@@ -256,7 +262,7 @@ impl Pacer {
         let mut now_ns = s3mq_clock::monotonic_ns();
         'flood: while next < messages && now_ns < until_ns && !self.stop.is_cancelled() {
             let stamp_us = self.settings.anchor.at_us(now_ns);
-            self.timeline.advance(now_ns);
+            self.timeline.advance(now_ns, |_| 0);
             cutter.hand_over_at(stamp_us);
 
             let chunk = FLOOD_CHUNK.min(messages - next);
@@ -300,11 +306,9 @@ fn wait_until(until_ns: u64, stop: &CancellationToken) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::settings::TableSettings;
-    use crate::model::tests::info_of;
-    use crate::model::units::Rate;
-    use crate::model::workload::MAX_BATCH_BYTES;
-    use crate::model::workload::{Arrival, Padding, Payload, STAMP_BYTES};
+    use crate::base::units::Rate;
+    use crate::spec::tests::info_of;
+    use crate::spec::workload::{Arrival, MAX_BATCH_BYTES, Padding, Payload, STAMP_BYTES};
     use s3mq_clock::Anchor;
 
     fn paced(rate: Rate, messages: u64) -> Schedule {
@@ -327,24 +331,10 @@ mod tests {
         let (intervals, _) = mpsc::unbounded_channel();
         let start_ns = s3mq_clock::monotonic_ns();
         let timeline = Timeline::new(&anchor, start_ns, Duration::from_secs(1), intervals);
-        let settings = ProducerSettings {
-            anchor,
-            producer_id: 0,
-            schedule,
-            grace: Duration::from_secs(60),
-            commit_interval: Duration::from_millis(interval_ms),
-            commits_together: false,
-            max_batch_bytes: MAX_BATCH_BYTES,
-            message: info_of("").content.message,
-            compression_ratio: None,
-            records: None,
-            rows: None,
-            keys: None,
-            timeline_interval: Duration::from_secs(1),
-            table: TableSettings::default(),
-        };
+        let settings = ProducerSettings::new(info_of("").spec, anchor, schedule);
         let pacer = Pacer {
             content: Content::new(&settings),
+            interval: Duration::from_millis(interval_ms),
             settings,
             timeline,
             early_end: EarlyEnd::default(),
@@ -529,6 +519,28 @@ mod tests {
             .map(|batch| batch.len())
             .collect();
         assert_eq!(sizes, [1_000, 1_000, 500]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_batch_grows_beyond_the_usual_size_only_until_the_previous_commit_is_done() {
+        let (sender, mut batches) = mpsc::channel(1000);
+        let (mut pacer, stop) = pacer(paced("10".parse().unwrap(), 100), 3_600_000, sender);
+        let (commits, committed) = watch::channel(0);
+        pacer.committing = committed;
+        pacer.settings.max_batch_bytes = 10 * MAX_BATCH_BYTES;
+        let payload = Payload::new(Some(MAX_BATCH_BYTES / 4), Padding::Text, 1);
+        pacer.content = Content::Stamped(payload);
+        let pacer = start(pacer);
+
+        assert_eq!(batches.recv().await.unwrap().len(), 4);
+        tokio::time::sleep(Duration::from_millis(650)).await;
+        commits.send_replace(1);
+        assert_eq!(batches.recv().await.unwrap().len(), 7);
+        commits.send_replace(2);
+        assert_eq!(batches.recv().await.unwrap().len(), 4);
+
+        stop.cancel();
+        pacer.await.unwrap();
     }
 
     #[s3mq_testkit::test]

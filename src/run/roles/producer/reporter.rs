@@ -3,8 +3,8 @@
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::Interval;
 
-use crate::measure::Latencies;
-use crate::model::events::{Averaged, Event, SentInterval, progress_ticks};
+use crate::base::measure::Latencies;
+use crate::results::events::{Averaged, Event, SentInterval, progress_ticks};
 use crate::transport::{Acknowledged, Batch, Sender, Traffic};
 
 /// Reports a producer's events, and collects the durations of its commits.
@@ -13,6 +13,7 @@ pub(super) struct Reporter<Report> {
     pub(super) commit_times: Latencies,
     /// The durations of the commits in the current interval of the timeline.
     interval_commit_times: Latencies,
+    interval_put_times: Latencies,
 }
 
 impl<Report: FnMut(Event)> Reporter<Report> {
@@ -21,6 +22,7 @@ impl<Report: FnMut(Event)> Reporter<Report> {
             report,
             commit_times: Latencies::default(),
             interval_commit_times: Latencies::default(),
+            interval_put_times: Latencies::default(),
         }
     }
 
@@ -98,6 +100,7 @@ impl<Report: FnMut(Event)> Reporter<Report> {
     pub(super) fn record(&mut self, acknowledged: Acknowledged) {
         self.commit_times.merge(&acknowledged.commit_times);
         self.interval_commit_times.merge(&acknowledged.commit_times);
+        self.interval_put_times.merge(&acknowledged.put_times);
         for mark in acknowledged.marks {
             self.report(Event::Mark(mark));
         }
@@ -112,6 +115,7 @@ impl<Report: FnMut(Event)> Reporter<Report> {
     ) {
         self.record(acknowledged);
         sent.interval.commit_times = std::mem::take(&mut self.interval_commit_times);
+        sent.interval.put_times = std::mem::take(&mut self.interval_put_times);
         self.report(Event::Sent(Box::new(sent)));
     }
 }

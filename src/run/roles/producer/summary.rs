@@ -1,10 +1,10 @@
 //! Builds the summary of a producer's run.
 
 use super::pacer::Paced;
-use crate::measure::Latencies;
-use crate::model::events::{Produced, ProducerSummary, ProducerTimes, Purpose};
-use crate::model::workload::Schedule;
-use crate::system::machine::ResourceUsage;
+use crate::base::measure::Latencies;
+use crate::base::system::machine::ResourceUsage;
+use crate::results::events::{Produced, ProducerSummary, ProducerTimes, Purpose};
+use crate::spec::workload::Schedule;
 use crate::transport::Sent;
 use s3mq_clock::Anchor;
 

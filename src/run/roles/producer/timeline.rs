@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::measure::Latencies;
-use crate::model::events::{Averaged, SentInterval, share_left};
-use crate::system::machine::rss_bytes;
+use crate::base::measure::Latencies;
+use crate::base::system::machine::rss_bytes;
+use crate::results::events::{Averaged, SentInterval, share_left};
 use s3mq_clock::Anchor;
 
 /// Counts the messages that the pacer hands over, and reports them at the end of each interval.
@@ -20,6 +20,9 @@ pub(super) struct Timeline {
     index: i64,
     messages: u64,
     mean_messages: f64,
+    /// The messages that are due and not handed over, now and at the start of the interval.
+    pub(super) overdue: u64,
+    overdue_before: u64,
     /// The share of the interval that was left at the last call of [`Self::advance`].
     share_left: f64,
     delays: Latencies,
@@ -46,20 +49,24 @@ impl Timeline {
             index,
             messages: 0,
             mean_messages: 0.0,
+            overdue: 0,
+            overdue_before: 0,
             share_left: 0.0,
             delays: Latencies::default(),
             ended_delays: Latencies::default(),
         }
     }
 
-    /// Ends the current interval if it is over at `now_ns` of the monotonic clock.
-    pub(super) fn advance(&mut self, now_ns: u64) {
+    /// Ends the intervals that are over at `now_ns` of the monotonic clock. `overdue_at` counts the
+    /// messages that were due at a time in Unix microseconds, and still aren't handed over.
+    pub(super) fn advance(&mut self, now_ns: u64, overdue_at: impl Fn(i64) -> u64) {
         let since_anchor_us = self.anchor.since_us(self.anchor.at_us(now_ns));
         self.share_left = share_left(since_anchor_us, self.interval_us);
-        let index = since_anchor_us.div_euclid(self.interval_us);
-        if index != self.index {
+        while self.index < since_anchor_us.div_euclid(self.interval_us) {
+            let end_us = self.anchor.origin_us() + (self.index + 1) * self.interval_us;
+            self.overdue = overdue_at(end_us - 1);
             self.end();
-            self.index = index;
+            self.index += 1;
         }
     }
 
@@ -88,11 +95,15 @@ impl Timeline {
         let delays = std::mem::take(&mut self.delays);
         self.ended_delays.merge(&delays);
         let messages = std::mem::take(&mut self.messages);
+        let overdue_change = self.overdue as i64 - self.overdue_before as i64;
+        self.overdue_before = self.overdue;
         let interval = SentInterval {
             index: self.index,
             messages,
+            overdue_change,
             send_delays: delays,
             commit_times: Latencies::default(),
+            put_times: Latencies::default(),
             rss_bytes: rss_bytes(),
         };
         // Sending fails only if the role has ended, and the interval is then no longer needed.

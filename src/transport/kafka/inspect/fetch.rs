@@ -13,11 +13,11 @@ use rdkafka::consumer::{BaseConsumer, Consumer, DefaultConsumerContext};
 use rdkafka::error::RDKafkaErrorCode as Code;
 use tokio::time::Instant;
 
-use crate::exit::Failure;
-use crate::profile::{OffsetTime, ReadLimit, Record, RecordRange};
+use crate::base::exit::Failure;
 use crate::transport::kafka::client::{Client, TIMEOUT};
 use crate::transport::kafka::native::{Queue, check, slice, text};
 use crate::transport::kafka::settings::Settings;
+use crate::transport::profile::{OffsetTime, ReadLimit, Record, RecordRange};
 
 const PROPERTIES: [(&str, &str); 11] = [
     // Report an error if records expire during the read. Skipped silently, they would look like a

@@ -9,10 +9,10 @@ use rdkafka::{Offset, TopicPartitionList, bindings as c};
 use tokio::time::Instant;
 
 use super::Inspector;
-use crate::profile::{Group, Groups};
 use crate::transport::kafka::client::TIMEOUT;
 use crate::transport::kafka::names::is_bench_group;
 use crate::transport::kafka::native::{Request, array, check_error, slice, text};
+use crate::transport::profile::{Group, Groups};
 
 /// The number of groups that are queried concurrently.
 const GROUPS_IN_FLIGHT: usize = 50;

@@ -24,8 +24,8 @@ use super::admin::Admin;
 use super::client::{Client, RETRY_PAUSE, TIMEOUT, cannot, code_of, is_refusal};
 use super::native::{Request, array, check};
 use super::probe::Probe;
-use crate::exit::Failure;
-use crate::profile::{
+use crate::base::exit::Failure;
+use crate::transport::profile::{
     Groups, OffsetTime, ReadError, ReadLimit, RecordRange, Source, TopicMetadata,
 };
 

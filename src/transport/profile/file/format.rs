@@ -2,7 +2,7 @@
 
 use chrono::DateTime;
 
-use crate::profile::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
+use crate::transport::profile::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
 
 struct Unit {
     ms: i64,

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use super::File;
 use super::format::number;
-use crate::input::MAX_MESSAGE_BYTES;
-use crate::model::units::grouped;
-use crate::model::workload::{KeyDistribution, Keys, MAX_COMPRESSION_RATIO, STAMP_BYTES};
-use crate::profile::Record;
-use crate::profile::sample::{KeyEstimate, Sample};
+use crate::base::input::MAX_MESSAGE_BYTES;
+use crate::base::units::grouped;
+use crate::spec::workload::{KeyDistribution, Keys, MAX_COMPRESSION_RATIO, STAMP_BYTES};
+use crate::transport::profile::Record;
+use crate::transport::profile::sample::{KeyEstimate, Sample};
 use s3mq_queue::DataCompression;
 
 /// A sample smaller than this compresses worse than a data file would.

@@ -14,8 +14,8 @@ use std::path::Path;
 use toml::Value;
 
 use super::{Profile, Record, length};
-use crate::model::config::parse_retention;
-use crate::model::units::grouped;
+use crate::base::units::grouped;
+use crate::spec::options::parse_retention;
 
 /// The largest value that `--kafka-partitions` accepts.
 const MAX_PARTITIONS: usize = 10_000;

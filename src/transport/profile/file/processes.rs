@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 
 use super::File;
-use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE, MAX_LOCAL_PROCESSES};
-use crate::profile::Profile;
+use crate::spec::options::{KAFKA_ACK_INTERVAL, KAFKA_LEASE, MAX_LOCAL_PROCESSES};
+use crate::transport::profile::Profile;
 
 /// How many of a host's processes are reserved for producers. Kafka doesn't tell how many producers
 /// a topic has.

@@ -2,9 +2,9 @@
 
 use super::File;
 use super::format::{number, rough_duration, utc};
-use crate::model::units::grouped;
-use crate::profile::peak::Peak;
-use crate::profile::{DAY_MS, Profile, SECOND_MS, length, per_second};
+use crate::base::units::grouped;
+use crate::transport::profile::peak::Peak;
+use crate::transport::profile::{DAY_MS, Profile, SECOND_MS, length, per_second};
 
 /// A burst is mentioned only if its rate exceeds the peak's mean rate by this factor.
 const NOTABLE_BURST_FACTOR: f64 = 1.5;

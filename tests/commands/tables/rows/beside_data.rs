@@ -1,7 +1,7 @@
 //! Tables of other writers that have a column `data` among others.
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::{StartAt, Subscription};
+use s3mq_queue::StartAt;
 
 use super::*;
 
@@ -11,7 +11,7 @@ const ROWS: [&str; 3] = [
     r#"{"id":3,"data":"y"}"#,
 ];
 
-async fn table(store: &TestStore) -> Lake {
+async fn table(store: &TestStore) -> Queue {
     let schema = fields(&[("id", json!("long")), ("data", json!("string"))]);
     let mut table = Foreign::new(store, plain(&schema)).await;
     table.add(&schema, &ROWS[..2]).await;
@@ -55,7 +55,9 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
         assert_eq!(state.get("slotsOfRows"), None);
     }
 
-    let as_bytes = Subscription::open(lake, "exclusive".parse().unwrap(), Default::default()).await;
+    let as_bytes = lake
+        .subscription_with("exclusive".parse().unwrap(), Default::default())
+        .await;
     let error = as_bytes.unwrap_err().to_string();
     assert!(error.contains("created to deliver rows"), "{error}");
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::{RetentionOptions, maintain};
+use s3mq_queue::command::RetentionOptions;
 
 use super::*;
 use crate::support::common::deletion_vectors::*;
@@ -45,7 +45,7 @@ async fn retention_brings_back_no_deleted_message_of_a_queue() {
         keep_unacknowledged: false,
         clear_append_only: false,
     };
-    let error = maintain(lake, &options).await.unwrap_err();
+    let error = lake.maintain(&options).await.unwrap_err();
     assert!(error.to_string().contains("deletion vector"), "{error}");
 
     // The round has written a checkpoint, from which the snapshot is read.

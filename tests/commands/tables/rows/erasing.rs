@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use s3mq_queue::StartAt;
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::rows::Schema;
-use s3mq_queue::{RetentionOptions, StartAt, maintain};
 
 use super::*;
 use crate::support::common::python::run_python;
@@ -81,10 +82,6 @@ async fn a_snapshot_of_no_table_waits_for_the_first_rows() {
         .unwrap();
     s3mq(store, &lake, &["send"], "first\n").exits(0);
     assert_eq!(take(&mut subscription, 1).await, ["first"]);
-    assert!(
-        StartAt::Snapshot.resolve(&lake).await.is_err(),
-        "the low level has no such start"
-    );
 }
 
 const PERSON: &str = "erased-person";
@@ -138,7 +135,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
         clear_append_only: false,
     };
     let compact = async || {
-        maintain(lake, &round(Duration::from_secs(86_400)))
+        lake.maintain(&round(Duration::from_secs(86_400)))
             .await
             .unwrap()
             .compacted_files
@@ -177,7 +174,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     }
     billing.flush().await.unwrap();
 
-    let letters = Lake::new(
+    let letters = Queue::at(
         &store.store,
         format!("{}-dead-letter", prefix(lake)).parse().unwrap(),
     )
@@ -215,7 +212,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     let expire = async {
         loop {
             for table in [lake, &letters] {
-                maintain(table, &round(Duration::ZERO)).await.unwrap();
+                table.maintain(&round(Duration::ZERO)).await.unwrap();
             }
             if python(&[COPIES]) == "\n" {
                 break;

@@ -1,7 +1,5 @@
 //! Tables that get more columns while they are written to.
 
-use s3mq_queue::maintain;
-
 use super::writing::send_with;
 use super::*;
 use crate::support::common::python::run_python;
@@ -44,7 +42,7 @@ assert found == {0: (None, {"zip": 1, "floor": None}), 1: (None, None), 2: (None
 "#;
     python(check);
 
-    let round = maintain(&lake, &compaction(2)).await.unwrap();
+    let round = lake.maintain(&compaction(2)).await.unwrap();
     assert_eq!(round.compacted_files, 2);
     python(check);
     assert_eq!(receive(store, &lake, &[]).len(), 3);

@@ -11,7 +11,7 @@ mod queries;
 mod rejected;
 mod writing;
 
-use s3mq_queue::Lake;
+use s3mq_queue::Queue;
 use serde_json::{Value, json};
 
 use crate::support::common::TestStore;
@@ -46,7 +46,7 @@ every_type = pa.table({name: pa.array([value, None], kind) for name, kind, value
 "#;
 
 /// Runs a command on a table, with this input.
-fn s3mq(store: &TestStore, lake: &Lake, arguments: &[&str], input: &str) -> Finished {
+fn s3mq(store: &TestStore, lake: &Queue, arguments: &[&str], input: &str) -> Finished {
     let mut command = arguments
         .iter()
         .fold(s3mq_on(store, ""), |command, argument| {
@@ -62,7 +62,7 @@ fn s3mq(store: &TestStore, lake: &Lake, arguments: &[&str], input: &str) -> Fini
 }
 
 /// The lines that `s3mq receive` prints.
-fn receive(store: &TestStore, lake: &Lake, arguments: &[&str]) -> Vec<String> {
+fn receive(store: &TestStore, lake: &Queue, arguments: &[&str]) -> Vec<String> {
     let received = s3mq(store, lake, &[&["receive"], arguments].concat(), "");
     received
         .exits(0)

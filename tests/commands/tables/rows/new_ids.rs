@@ -1,6 +1,6 @@
 //! Subscriptions of a table to which another client gives a new id.
 
-use s3mq_queue::{CheckpointOptions, make_checkpoint};
+use s3mq_queue::command::CheckpointOptions;
 
 use super::*;
 use crate::support::common::streams::clean;
@@ -36,7 +36,7 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
             append_to_existing: true,
             ..Default::default()
         };
-        let (_, made) = make_checkpoint(&table.lake, cleaned, options).await;
+        let (_, made) = table.lake.make_checkpoint(cleaned, options).await;
         made.unwrap();
         clean(store, &table.lake, 0..cleaned).await;
 
@@ -87,7 +87,7 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
         append_to_existing: true,
         ..Default::default()
     };
-    let (_, made) = make_checkpoint(&table.lake, 1, options).await;
+    let (_, made) = table.lake.make_checkpoint(1, options).await;
     made.unwrap();
     clean(store, &table.lake, 0..1).await;
     table.commit(&[with_id("third")]).await;

@@ -1,7 +1,5 @@
 //! The statistics by which queries skip files.
 
-use s3mq_queue::{maintain, make_checkpoint};
-
 use super::writing::DUCKDB;
 use super::*;
 use crate::support::common::python::run_python;
@@ -71,16 +69,10 @@ print([len(list(dataset.get_fragments(field("id") >= first))) for first in (1, 6
     let files_read = || run_python(store, &prefix(&lake), &[DUCKDB, checks].concat());
 
     // Readers take the first three files from the checkpoint.
-    make_checkpoint(&lake, 3, Default::default())
-        .await
-        .1
-        .unwrap();
+    lake.make_checkpoint(3, Default::default()).await.1.unwrap();
     assert_eq!(files_read().trim(), "[5, 1, 0]");
 
-    let compacted_files = maintain(&lake, &compaction(5))
-        .await
-        .unwrap()
-        .compacted_files;
+    let compacted_files = lake.maintain(&compaction(5)).await.unwrap().compacted_files;
     assert_eq!(compacted_files, 5);
     assert_eq!(files_read().trim(), "[1, 1, 0]");
 }

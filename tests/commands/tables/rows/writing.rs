@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
+use s3mq_queue::ErrorKind;
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::rows::MAX_DEPTH;
-use s3mq_queue::{ErrorKind, RetentionOptions, maintain};
 
 use super::*;
 use crate::snapshot_of_every_store;
@@ -37,7 +38,7 @@ def query(sql):
 /// Runs `s3mq send` with a schema that is saved as on Windows.
 pub(super) fn send_with(
     store: &TestStore,
-    lake: &Lake,
+    lake: &Queue,
     schema: &Value,
     more: &[&str],
     input: &str,
@@ -61,7 +62,7 @@ async fn deltalake_and_duckdb_read_every_type(store: &TestStore) {
     send_with(store, &lake, &schema, &[], &EVERY_TYPE.join("\n")).exits(0);
     assert_eq!(receive(store, &lake, &[]), EVERY_TYPE);
     // The checkpoint of a table with the newer protocol.
-    maintain(&lake, &compaction(2)).await.unwrap();
+    lake.maintain(&compaction(2)).await.unwrap();
     let checks = r#"
 table = DeltaTable(uri, storage_options=options)
 assert (table.protocol().min_reader_version, table.protocol().reader_features) == (3, ["timestampNtz"]), table.protocol()
@@ -149,10 +150,7 @@ table.alter.add_columns(Field("note", "string"))
     producer.send(r#"{"cents":6,"note":"new"}"#).await.unwrap();
     producer.close().await.unwrap();
     assert_eq!(
-        maintain(&lake, &compaction(7))
-            .await
-            .unwrap()
-            .compacted_files,
+        lake.maintain(&compaction(7)).await.unwrap().compacted_files,
         7
     );
     let summary = r#"
@@ -170,7 +168,7 @@ print(len(table.file_uris()), rows["cents"].to_pylist(), rows["note"].drop_null(
         ..compaction(7)
     };
     // The store's clock has whole seconds.
-    while maintain(&lake, &all).await.unwrap().expired_files == 0 {
+    while lake.maintain(&all).await.unwrap().expired_files == 0 {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert_eq!(python(summary).trim(), "0 [] []");
@@ -210,7 +208,7 @@ async fn the_deepest_rows_come_back_and_are_compacted() {
 
     let (columns, row) = nested(MAX_DEPTH);
     send_with(store, &lake, &columns, &[], &row).exits(0);
-    let round = maintain(&lake, &compaction(1)).await.unwrap();
+    let round = lake.maintain(&compaction(1)).await.unwrap();
     assert_eq!(round.compacted_files, 1);
     assert_eq!(receive(store, &lake, &[]), [row]);
 }

@@ -83,7 +83,7 @@ fn seeds_a_bench_that_sends_the_whole_payload_file_writes_the_planned_bytes() {
 }
 
 #[test]
-fn seeds_a_bench_that_sends_a_part_of_the_payload_file_reports_that_part() {
+fn seeds_a_bench_that_sends_a_part_of_the_payload_file_bills_all_of_it() {
     const RATE: usize = 100;
     const SECONDS: usize = 4;
     for seed in seeds(0..4) {
@@ -104,39 +104,41 @@ fn seeds_a_bench_that_sends_a_part_of_the_payload_file_reports_that_part() {
         let plan = options.plan();
         let bench = options.command("bench").run();
 
-        let usd_per_byte = number(&plan, "/kafka/usd_per_month")
-            / number(&plan, "/kafka/ingress_bytes_per_second");
         let summary = &bench.exits(0).rows("summary.csv")[0];
+        let kafka_usd = number(&plan, "/kafka/usd_per_month");
         for (column, expected) in [
             ("megabytes_per_second", bytes_per_second / 1e6),
-            (
-                "kafka_estimate_usd_per_month",
-                bytes_per_second * usd_per_byte,
-            ),
+            ("kafka_estimate_usd_per_month", kafka_usd),
         ] {
             assert_within(0.05, summary[column].parse().unwrap(), expected, column);
         }
+        let storage_usd = number(&bench.result(RATE), "/result/bill/parts/storage");
+        let planned_usd = number(&plan, "/bill/0/parts/storage");
+        assert_within(0.1, storage_usd, planned_usd, "storage");
         assert!(unwrapped(&bench).contains("shuffle the file"));
     }
 }
 
 #[test]
-fn kafkas_estimate_is_for_the_records_that_a_bench_has_sent() {
-    const SENT: usize = 400;
-    let records = payloads::records(&mut SmallRng::seed_from_u64(1), Shape::Hardening);
-    let estimate_usd = |records: &[String]| {
+fn the_order_of_compressed_records_changes_neither_bill() {
+    let mut records = payloads::records(&mut SmallRng::seed_from_u64(1), Shape::Hardening);
+    let bills = |records: &[String]| {
         let options = Options::default()
-            .with(&format!("--rate {} --duration 4", SENT / 4))
-            .with("--commit-interval 100ms --data-compression zstd")
+            .with("--rate 100 --duration 4 --commit-interval 100ms --data-compression zstd")
             .sending(records.to_vec());
         let bench = options.command("bench").run();
         let summary = &bench.exits(0).rows("summary.csv")[0];
-        summary["kafka_estimate_usd_per_month"].parse().unwrap()
+        let kafka_usd: f64 = summary["kafka_estimate_usd_per_month"].parse().unwrap();
+        let storage_usd = number(&bench.result(100), "/result/bill/parts/storage");
+        (kafka_usd, storage_usd)
     };
 
-    let of_part = estimate_usd(&records[..SENT]);
+    let (kafka_usd, storage_usd) = bills(&records);
+    records.reverse();
+    let (reversed_kafka_usd, reversed_storage_usd) = bills(&records);
 
-    assert_within(0.05, estimate_usd(&records), of_part, "the estimate");
+    assert_within(0.05, reversed_kafka_usd, kafka_usd, "Kafka");
+    assert_within(0.05, reversed_storage_usd, storage_usd, "storage");
 }
 
 #[test]

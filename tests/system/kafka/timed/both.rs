@@ -104,7 +104,8 @@ fn the_capacity_of_each_is_found() {
 fn kafkas_cost_is_estimated_from_the_bytes_that_its_client_compressed() {
     let broker = Broker::take();
     let bench = both(
-        "bench --rate 500 --seconds-to-stream 3 --message-size 4KiB --kafka-config compression.type=lz4",
+        "bench --rate 500 --seconds-to-stream 3 --message-size 4KiB --payload text \
+         --kafka-config compression.type=lz4",
     );
     for words in [
         "Kafka: cost a month, tuned: $",

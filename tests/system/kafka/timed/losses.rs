@@ -113,7 +113,7 @@ fn the_next_consumer_of_a_group_goes_on_and_notices_what_was_deleted() {
         account(&consume("late", "").exits(3).event("consumed")),
         [1000, 2000 - late, 0, 0]
     );
-    let newcomer = kafka(&format!("consumer --kafka-topic {topic}")).run();
+    let newcomer = kafka(&format!("consumer --kafka-topic {topic} --start earliest")).run();
     assert_eq!(
         account(&newcomer.exits(0).event("consumed")),
         [1000, 0, 0, 0]

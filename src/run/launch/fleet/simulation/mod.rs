@@ -15,12 +15,12 @@ use super::clocks::{Beacon, BeaconWriter, ClockSync};
 use super::results::{Published, fetch};
 use super::run::PART_BYTES;
 use super::*;
-use crate::bench::simulation::SweepOutcome;
-use crate::exit::Failure;
-use crate::launch::Launcher;
-use crate::model::events::Purpose;
-use crate::model::fleet::Side;
-use crate::model::record::{Record, RunRecord, RunState, SweepRecord};
+use crate::base::exit::Failure;
+use crate::results::events::Purpose;
+use crate::results::fleet::Side;
+use crate::results::record::{Record, RunRecord, RunState, SweepRecord};
+use crate::run::bench::simulation::SweepOutcome;
+use crate::run::launch::Launcher;
 use world::{BUILD, GET_MS, PUT_MS, Site, World};
 
 #[track_caller]
@@ -37,10 +37,10 @@ fn hello(name: impl ToString, only: Option<Side>) -> Registration {
 }
 
 /// The rates that `s3mq report` would find in the run.
-async fn stored_rates(run: &Run) -> usize {
+async fn stored_rates(run: &RunPrefix) -> usize {
     let directory = tempfile::tempdir().unwrap();
     fetch(run, directory.path()).await.unwrap();
-    crate::files::ownership::rates_in(directory.path()).len()
+    crate::results::files::ownership::rates_in(directory.path()).len()
 }
 
 #[s3mq_testkit::test]
@@ -126,11 +126,10 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
     let p50_us = step.consumer.latency.as_ref().unwrap().p50_us;
     let uncertainty_us = step.fleet.as_ref().unwrap().uncertainty_us;
     let unmet = |us: u64| {
-        crate::analysis::Assessment::new(
-            &[format!("p50<{}ms", us.div_ceil(1_000)).parse().unwrap()],
-            &step,
-        )
-        .why_unmet()
+        let limit = format!("p50<{}ms", us.div_ceil(1_000));
+        crate::fixtures::judged(&step, &[&limit])
+            .assessment
+            .why_unmet()
     };
     says(
         &unmet(p50_us + uncertainty_us / 2).unwrap(),
@@ -692,7 +691,7 @@ async fn only_results_are_stored_and_only_when_they_change() {
         "old/summary.csv",
         "10ms/summary.csv",
     ] {
-        crate::files::prepare_file(&from.path().join(name)).unwrap();
+        crate::results::files::prepare_file(&from.path().join(name)).unwrap();
         fs::write(from.path().join(name), "").unwrap();
     }
     fs::write(from.path().join("summary.csv"), "rate,\n1,\n2,\n3,\n").unwrap();

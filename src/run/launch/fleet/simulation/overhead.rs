@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use super::world::{RUN_SECONDS, World};
 use super::{hello, says};
-use crate::bench::simulation::SweepOutcome;
-use crate::launch::fleet::locked;
+use crate::run::bench::simulation::SweepOutcome;
+use crate::run::launch::fleet::locked;
 
 /// What the coordination of a bench took.
 #[derive(Debug, PartialEq)]

@@ -7,10 +7,10 @@ use rand::{Rng, SeedableRng};
 
 use super::hello;
 use super::world::{PUT_MS, Site, World};
-use crate::analysis::{Kind, RunContext};
-use crate::fixtures::{answer_of, sweep_of};
-use crate::model::fleet::Side;
-use crate::model::result::StepReport;
+use crate::fixtures::{answer_of, info_with_objective, sweep_of};
+use crate::judge::Kind;
+use crate::results::fleet::Side;
+use crate::results::result::StepReport;
 
 #[derive(Clone, Copy, Debug)]
 struct Fleet {
@@ -76,7 +76,7 @@ impl Fleet {
     }
 
     fn check_warning(self, step: &StepReport) {
-        let sweep = sweep_of("", [step], &RunContext::default());
+        let sweep = sweep_of("", [step], &info_with_objective(&[]));
         let caveats = answer_of(Kind::Sweep, vec![sweep])
             .sentences()
             .caveats

@@ -20,16 +20,17 @@ use object_store::{ObjectMeta, PutMode};
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::bench::simulation::{config_of, run_sweep};
-use crate::launch::Worker;
-use crate::launch::fake::{Actor, Fake};
-use crate::launch::fleet::bucket::Bucket;
-use crate::launch::fleet::protocol::files_of;
-use crate::model::events::{Event, Purpose, RequestRow, Requests};
-use crate::model::hosts::{HostFacts, RateHosts, RoundTrips};
-use crate::model::role::{Kind, Role};
-use crate::system::machine::CpuUsage;
+use crate::base::system::machine::CpuUsage;
+use crate::results::events::{Event, Purpose, Requests};
+use crate::results::hosts::{HostFacts, RateHosts, RoundTrips};
+use crate::run::bench::simulation::{config_of, run_sweep};
+use crate::run::launch::Worker;
+use crate::run::launch::fake::{Actor, Fake};
+use crate::run::launch::fleet::bucket::Bucket;
+use crate::run::launch::fleet::protocol::files_of;
+use crate::spec::role::{Kind, Role};
 use crate::transport::memory::Memory;
+use s3mq_queue::storage::RequestRow;
 
 pub(super) const BUILD: &str = "1.0";
 pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -259,7 +260,7 @@ impl World {
         Arc::default()
     }
 
-    fn connect(self: &Arc<Self>, site: Site, is_cut: Arc<AtomicBool>) -> Run {
+    fn connect(self: &Arc<Self>, site: Site, is_cut: Arc<AtomicBool>) -> RunPrefix {
         let connection = Connection {
             site,
             world: self.clone(),
@@ -267,10 +268,10 @@ impl World {
             requests: Mutex::default(),
             forgotten: Mutex::default(),
         };
-        Run::new(connection, &"runs/a".parse().unwrap())
+        RunPrefix::new(connection, &"runs/a".parse().unwrap())
     }
 
-    pub(super) fn run(self: &Arc<Self>) -> Run {
+    pub(super) fn run(self: &Arc<Self>) -> RunPrefix {
         self.connect(Site::default(), Arc::default())
     }
 
@@ -285,7 +286,7 @@ impl World {
     pub(super) fn spawn<F: Future + 'static>(
         self: &Arc<Self>,
         site: Site,
-        host: impl FnOnce(Run, CancellationToken) -> F,
+        host: impl FnOnce(RunPrefix, CancellationToken) -> F,
     ) -> Process<F::Output> {
         let stop = CancellationToken::new();
         let is_cut = Arc::default();
@@ -432,7 +433,7 @@ async fn record() -> Vec<Recording> {
             let events = actor.record(memory).await;
             let files = files_of(&role)
                 .iter()
-                .map(|file| fs::read(crate::files::partial_name(&file.path)).unwrap())
+                .map(|file| fs::read(crate::results::files::partial_name(&file.path)).unwrap())
                 .collect();
             locked(&recorded).push(Recording {
                 kind: role.kind,

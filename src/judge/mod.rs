@@ -1,0 +1,40 @@
+//! Judges results: each run against its objective, and runs against each other.
+
+pub(crate) mod assertion;
+pub(crate) mod assessment;
+pub(crate) mod catch_up;
+pub(crate) mod choice;
+pub(crate) mod compare;
+pub(crate) mod conclusion;
+pub(crate) mod contest;
+pub(crate) mod costs;
+pub(crate) mod currency;
+pub(crate) mod difference;
+pub(crate) mod figure;
+pub(crate) mod floor;
+pub(crate) mod gates;
+pub(crate) mod lead;
+pub(crate) mod marks;
+pub(crate) mod naming;
+pub(crate) mod objective;
+pub(crate) mod result_set;
+pub(crate) mod run;
+pub(crate) mod search;
+pub(crate) mod sweep;
+pub(crate) mod variants;
+pub(crate) mod welch;
+pub(crate) mod words;
+pub(crate) mod workload;
+
+pub(crate) use assertion::objective_in_words;
+pub(crate) use assessment::{Decision, RunVerdict};
+pub(crate) use catch_up::CatchUp;
+pub(crate) use compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
+pub(crate) use currency::shows_dollars;
+pub(crate) use marks::latency_mark;
+pub(crate) use naming::MAX_NAME_CHARS;
+pub(crate) use result_set::{Kind, ResultSet};
+pub(crate) use run::Run;
+pub(crate) use search::{Found, Search};
+pub(crate) use sweep::Sweep;
+pub(crate) use words::interval_name;

@@ -1,0 +1,164 @@
+//! A run: what was asked for, what was measured, and what follows from the two.
+
+use std::path::PathBuf;
+
+use super::assessment::{Assessment, RunVerdict, UndecidedReason};
+use super::costs::KafkaRun;
+use super::currency::shows_dollars;
+use crate::base::units::Rate;
+use crate::cost::{
+    Deployment, KafkaSide, MonthlyCost, add_unmeasured_costs, bill_whole_payload_file,
+};
+use crate::results::read_error::ReadError;
+use crate::results::result::{Outcome, StepReport};
+use crate::results::run_result::{Interval, RunResult, file_beside, read_csv};
+use crate::results::settings::{MissingFields, Settings};
+use crate::spec::assertion::Assertion;
+use crate::spec::figure::Figure;
+use crate::spec::info::{Goals, RunInfo};
+
+/// One rate that was measured. Answers, tables, charts, gates, searches and exit codes all read
+/// its judgements, so they can't disagree.
+#[derive(Clone, Debug)]
+pub(crate) struct Run {
+    pub(crate) info: RunInfo,
+    pub(crate) measured: StepReport,
+    pub(crate) missing: MissingFields,
+    /// The path of `{rate}.json`.
+    pub(crate) file: PathBuf,
+
+    /// The conditions, such as a latency limit, that a sustained rate must also meet to pass.
+    pub(crate) objective: Vec<Assertion>,
+    /// The conditions of the objective that every variant of a bench must meet. For the other
+    /// conditions, one of several alternatives is enough.
+    pub(crate) asserted: Vec<Assertion>,
+    /// Whether the rate was carried. The objective has no part in this.
+    pub(crate) verdict: RunVerdict,
+    pub(crate) assessment: Assessment,
+    /// Whether the run would pass without the objective's limits on the cost.
+    pub(super) passes_apart_from_cost: bool,
+
+    pub(crate) cost: MonthlyCost,
+    pub(crate) deployment: Deployment,
+    /// The same topic on Kafka, as this run's options describe it.
+    pub(crate) kafka_side: KafkaSide,
+
+    // The runs beside this one in a `ResultSet` may change the following fields.
+    /// The runs of the same workload on Kafka. If there are any, they replace `kafka_side`.
+    pub(crate) kafka_runs: Vec<KafkaRun>,
+    /// Whether the answer gives costs in dollars, and not as requests and storage.
+    pub(crate) shows_dollars: bool,
+    /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
+    /// out.
+    pub(crate) may_run_auto: bool,
+}
+
+impl Run {
+    /// Judges and prices a result. The `goals` are those of its command's record, since `--resume`
+    /// may have changed them.
+    pub(crate) fn new(stored: RunResult, goals: &Goals) -> Self {
+        let info = stored.info;
+        let mut measured = stored.result;
+        // Older results lack these costs, but have everything to calculate them.
+        bill_whole_payload_file(&mut measured, &info);
+        add_unmeasured_costs(&mut measured, &info);
+
+        let objective = goals.conditions();
+        let mut asserted = goals.asserted_conditions();
+        if info.spec.ages() {
+            // Such a cost can't be checked, so it must not fail a bench whose other client passes.
+            asserted.retain(|condition| !condition.is_about_cost());
+        }
+        let mut apart_from_cost = objective.clone();
+        apart_from_cost.retain(|limit| limit.max_usd().is_none());
+        Self {
+            verdict: Assessment::new(&[], &measured).verdict(),
+            assessment: Assessment::new(&objective, &measured),
+            passes_apart_from_cost: Assessment::new(&apart_from_cost, &measured).passes(),
+            cost: MonthlyCost::of_run(&measured),
+            deployment: Deployment::new(&info),
+            kafka_side: KafkaSide::new(&info),
+            kafka_runs: Vec::new(),
+            shows_dollars: shows_dollars(&info, goals),
+            may_run_auto: !info.spec.timing.until_decided
+                && info.spec.workload.consumer_pause.is_none(),
+            objective,
+            asserted,
+            info,
+            measured,
+            missing: stored.missing,
+            file: stored.file,
+        }
+    }
+
+    /// Judges a run that a bench has just made, by the goals that it was made with.
+    pub(crate) fn just_measured(info: &RunInfo, measured: StepReport) -> Self {
+        let result = RunResult {
+            info: info.clone(),
+            result: measured,
+            missing: MissingFields::default(),
+            file: PathBuf::new(),
+        };
+        Self::new(result, &info.goals)
+    }
+
+    pub(crate) fn rate(&self) -> Rate {
+        self.measured.rate
+    }
+
+    /// The stored outcome, which is finer than the verdict but knows no doubt.
+    pub(crate) fn outcome(&self) -> Outcome {
+        self.measured.verdict.outcome
+    }
+
+    /// A percentile of the latency, in seconds. Every run has the median and the p99, however few
+    /// messages lie beyond them. Any other must be among `--percentiles`, and have enough messages.
+    pub(crate) fn percentile(&self, percentile: f64) -> Option<f64> {
+        let summary = self.measured.consumer.latency.as_ref()?;
+        match percentile {
+            50.0 => Some(summary.p50_us as f64 / 1e6),
+            99.0 => Some(summary.p99_us as f64 / 1e6),
+            _ => Figure::Percentile(percentile).value(&self.measured).ok(),
+        }
+    }
+
+    /// The verdict for a table or a line of progress: `undecided (too short)`.
+    pub(crate) fn verdict_in_words(&self) -> String {
+        let word = self.verdict.word();
+        let producer = &self.measured.producer;
+        if producer.interrupted {
+            return format!("{word} (partial, {:.0} s)", producer.sending_seconds);
+        }
+        match self.verdict {
+            RunVerdict::Undecided(UndecidedReason::Throttled) => format!("{word} (throttled)"),
+            RunVerdict::Undecided(UndecidedReason::SlowMachine) => format!("{word} (slow machine)"),
+            RunVerdict::Undecided(_) => format!("{word} (too short)"),
+            _ => word.to_owned(),
+        }
+    }
+
+    /// The conditions that this run doesn't meet, one line for each.
+    pub(crate) fn failures(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for check in &self.assessment.checks {
+            if let Some(failure) = check.failure_in_words() {
+                lines.push(format!("rate {}: {failure}", self.rate().grouped()));
+            }
+        }
+        lines
+    }
+
+    pub(crate) fn settings(&self) -> Settings {
+        Settings::measured(&self.info, &self.measured, &self.missing)
+    }
+
+    /// The file of this run with another extension.
+    pub(crate) fn file_with_extension(&self, extension: &str) -> PathBuf {
+        file_beside(&self.file, &self.measured, extension)
+    }
+
+    /// Reads the run's timeline.
+    pub(crate) fn timeline(&self) -> Result<Vec<Interval>, ReadError> {
+        read_csv(&self.file_with_extension("intervals.csv"))
+    }
+}

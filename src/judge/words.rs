@@ -1,0 +1,126 @@
+//! What sentences call a run's store, its prices and its settings.
+
+use super::run::Run;
+use crate::spec::TransportKind;
+use crate::spec::client::Client;
+use crate::spec::info::RunInfo;
+use crate::spec::options::CommitInterval;
+use crate::spec::variant::GROUP_COMMIT;
+
+impl Run {
+    /// The store's region, if the prices are for another region of the same provider.
+    pub(crate) fn other_region(&self) -> Option<&str> {
+        let basis = &self.info.price_basis;
+        let has_own_prices = basis.priced_store == Some(self.info.environment.store_traits.kind);
+        if has_own_prices && !self.deployment.is_billed {
+            return basis.region.as_deref();
+        }
+        None
+    }
+
+    /// The name of the price table. It includes the table's region only if the store is in another
+    /// region.
+    pub(crate) fn price_list(&self) -> &str {
+        let prices = &self.info.pricing.prices.name;
+        match prices.split_once(',') {
+            Some((name, _region)) if self.other_region().is_none() => name,
+            _ => prices,
+        }
+    }
+
+    /// The name of the store, or "Kafka", for use within a sentence.
+    pub(crate) fn name(&self) -> &'static str {
+        match self.measured.transport {
+            TransportKind::Delta => self
+                .info
+                .environment
+                .store_traits
+                .kind
+                .name(self.measured.producer.store_server.as_deref()),
+            TransportKind::Kafka => "Kafka",
+        }
+    }
+
+    /// What a verdict is about. The deltalake library is named before the store, because the
+    /// library may be what fails.
+    pub(crate) fn subject(&self) -> String {
+        let name = self.name();
+        match self.measured.client {
+            Client::S3mq => name.to_owned(),
+            Client::Deltalake => format!("{} on {name}", self.measured.client),
+        }
+    }
+
+    /// The store's name without a leading "the", for use before a colon or in a legend.
+    pub(crate) fn label(&self) -> &'static str {
+        self.name().trim_start_matches("the ")
+    }
+
+    /// Describes the measured system by its name and its location or number of brokers, which
+    /// affect the figures most: `Kafka with 3 brokers`.
+    pub(crate) fn place(&self) -> String {
+        let name = self.name();
+        if let Some(kafka) = self.info.spec.kafka() {
+            return match kafka.brokers {
+                1 => format!("{name} with one broker"),
+                brokers => format!("{name} with {brokers} brokers"),
+            };
+        }
+        if self.info.environment.store_traits.is_on_loopback {
+            return format!("{name} over loopback");
+        }
+        match &self.info.price_basis.region {
+            Some(region) => format!("{name} in {region}"),
+            None => name.to_owned(),
+        }
+    }
+
+    /// Returns a suffix such as `, at 100/s on average` for a note on storage or cost. It is empty
+    /// unless the note's figures were calculated for the average rate.
+    pub(crate) fn on_average(&self) -> String {
+        match self.deployment.average_rate {
+            Some(average) if average < self.rate() => {
+                format!(", at {}/s on average", average.grouped())
+            }
+            _ => String::new(),
+        }
+    }
+}
+
+impl RunInfo {
+    /// The word for the alternative that wins a contest.
+    pub(crate) fn word_for_winner(&self) -> &'static str {
+        if self.spec.ages() {
+            "longest"
+        } else {
+            "cheapest"
+        }
+    }
+
+    /// Names the variant. A bench turns group commit on by itself for some variants, so the name
+    /// mentions it.
+    pub(crate) fn variant_name(&self) -> String {
+        let mut name = self.origin.variant.to_string();
+        if self.spec.has_group_commit() && self.origin.variant.get(GROUP_COMMIT).is_none() {
+            name += " with group commit";
+        }
+        name
+    }
+
+    /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.
+    pub(crate) fn commits_name(&self) -> String {
+        let mut name = interval_name(self.spec.commit_interval());
+        if self.spec.has_group_commit() {
+            name += " with group commit";
+        }
+        name
+    }
+}
+
+/// A commit interval with its unit: `500 ms`, `auto`.
+pub(crate) fn interval_name(interval: CommitInterval) -> String {
+    match interval {
+        CommitInterval::Ms(ms) => format!("{ms} ms"),
+        CommitInterval::Auto => "auto".to_owned(),
+    }
+}

@@ -1,0 +1,104 @@
+//! Says which parts of a run's description count when runs are compared.
+
+use crate::base::measure::Percentiles;
+use crate::base::units::Seconds;
+use crate::spec::info::{Deadlines, RunInfo, RunOrigin};
+use crate::spec::kafka::STICKY_MS;
+use crate::spec::options::{CommitInterval, defaults};
+use crate::spec::workload::Padding;
+use crate::spec::{RunSpec, Timing};
+
+/// What a comparison of settings covers.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Scope {
+    /// What all rates of a sweep share, even those of a resumed sweep.
+    Sweep,
+    /// What has an effect on the figures.
+    Figures,
+    /// Like `Figures`, with the user's tags.
+    FiguresAndTags,
+    /// Like `Figures`, without what `tune` varies.
+    Untuned,
+}
+
+impl Scope {
+    /// Gives each setting that doesn't count a fixed value, so that no two runs differ in it. A new
+    /// setting counts unless it is named here.
+    pub(super) fn narrow(self, info: &mut RunInfo) {
+        blank_what_never_counts(info);
+        if matches!(self, Self::Figures | Self::Untuned) {
+            info.tags.clear();
+        }
+        if self == Self::Sweep {
+            // An error may advise raising a deadline and resuming.
+            info.deadlines = Deadlines {
+                requests: defaults(),
+                drain_timeout_seconds: Seconds::MAX,
+            };
+            // The measured time follows from other settings, which users know better.
+            info.spec.timing.measured_seconds = 0.0;
+        } else {
+            // These change what is reported, but none of the figures.
+            info.pricing.broker_usd_per_month = None;
+            info.spec.timing.percentiles = Percentiles::default();
+        }
+        if self == Self::Untuned {
+            blank_what_tune_varies(&mut info.spec);
+        }
+    }
+}
+
+fn blank_what_never_counts(info: &mut RunInfo) {
+    info.origin = RunOrigin::default();
+    info.compression = Default::default();
+    info.price_basis = Default::default();
+    info.goals = Default::default();
+
+    // The padding changes a figure only if it is compressed.
+    if !info.is_compressed() {
+        info.spec.workload.message.payload = Padding::Random;
+    }
+    if let Some(kafka) = info.spec.kafka_mut() {
+        kafka.librdkafka_version.clear();
+        // s3mq derives this property from `linger.ms`, and older builds didn't record it.
+        kafka.settings.remove(STICKY_MS);
+    }
+
+    let environment = &mut info.environment;
+    environment.store_traits.is_on_loopback = false;
+    // The rules of faults count, but their source doesn't. The oldest results have no rules.
+    if let Some(faults) = &mut environment.faults {
+        let source = format!(", faults injected: {}", faults.file);
+        environment.store = environment.store.replace(&source, "");
+        faults.file.clear();
+        environment.delays.clear();
+    }
+}
+
+/// `tune` varies how producers commit, the settings that follow from that, and the duration,
+/// because the run that confirms an interval is longer.
+fn blank_what_tune_varies(spec: &mut RunSpec) {
+    spec.timing = Timing {
+        timeline_interval: spec.timing.timeline_interval,
+        ..Timing::default()
+    };
+    if let Some(table) = spec.table_mut() {
+        table.commit_interval = CommitInterval::Auto;
+        table.poll_interval_ms = 0.0;
+    }
+    if let Some(queue) = spec.queue_mut() {
+        queue.has_group_commit = false;
+    }
+}
+
+/// Blanks the settings that a client fixes, or for which each client has its own default.
+pub(super) fn blank_defaults_of_client(spec: &mut RunSpec) {
+    if let Some(table) = spec.table_mut() {
+        table.checkpoint_interval = 0;
+        table.poll_interval_ms = 0.0;
+    }
+    if let Some(queue) = spec.queue_mut() {
+        queue.notifications = false;
+        queue.hedging = false;
+    }
+}
