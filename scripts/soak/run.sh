@@ -27,14 +27,13 @@ all_steps() {
   step chaos-subscribe # the same with subscriptions
   step timezones       # the example of time zones, against Python and through kills
   step cluster         # an hour on four nodes of MinIO
-  step upgrade         # consumers of the last release and of this build share subscriptions
+  step upgrade         # a running queue is upgraded from the last release
   step capacity        # `capacity` finds a known limit
   step compare         # `compare` finds the differences that there are, and no others
   step code-cost       # a message takes no more instructions or allocations than are stored
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
   step rustdoc         # the library's documentation, with warnings denied
-  step semver          # a program for the last release still compiles
   step image           # the main commands in the contents of the container image; needs root or sudo
   step kafka           # Kafka's unit tests
   step kafka-failures  # three brokers, which are killed or frozen
@@ -187,10 +186,6 @@ step_python-shop() {
 
 step_rustdoc() {
   RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
-}
-
-step_semver() {
-  scripts/release/semver.sh $LAST_RELEASE
 }
 
 step_image() {

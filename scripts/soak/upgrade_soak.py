@@ -3,8 +3,8 @@
     scripts/with-minio.sh python -m scripts.soak.upgrade_soak OLDER_BINARY
 
 While messages flow, the oldest consumer is replaced again and again, by the two builds in turn: first after SIGTERM, then
-after SIGKILL. Fails if a message is lost or changed, comes twice before the first kill, or overtakes one of its key, and if
-a consumer ends by itself.
+after SIGKILL. The producer is upgraded between these two phases. Fails if a message is lost or changed, comes twice before
+the first kill, or overtakes one of its key, and if a consumer ends by itself.
 """
 
 import argparse
@@ -63,7 +63,7 @@ class Trial:
         self.consumers: list[Consumer] = []
         self.running: list[Consumer] = []
         self.sent = 0
-        self.producer = self.start("new", "send --commit-interval 100", directory / f"{kind}-producer.txt")
+        self.producer = self.start_producer("older")
 
     def start(self, build: str, arguments: str, output: Path) -> subprocess.Popen[bytes]:
         binary = self.options.binary if build == "new" else self.options.older
@@ -73,6 +73,13 @@ class Trial:
         self.cleanup.enter_context(process)
         self.cleanup.callback(process.kill)
         return process
+
+    def start_producer(self, build: str) -> subprocess.Popen[bytes]:
+        return self.start(build, "send --commit-interval 100", self.directory / f"{self.kind}-producer-{build}.txt")
+
+    def end_producer(self) -> None:
+        self.producer.communicate(timeout=TIMEOUT_SECONDS)
+        require(self.producer.returncode == 0, "the producer has failed")
 
     def start_consumer(self, build: str, flags: str = "") -> Consumer:
         output = self.directory / f"{self.kind}-{len(self.consumers)}-{build}.txt"
@@ -122,12 +129,14 @@ class Trial:
                     self.running.append(self.start_consumer(next(builds), "--follow"))
                     self.flow()
                 self.stop_oldest(how)
+            if how == signal.SIGTERM:
+                self.end_producer()
+                self.producer = self.start_producer("new")
         while self.running:
             self.stop_oldest(signal.SIGKILL)
         # A backlog behind leases that have long run out.
         self.send_for(self.options.lease_seconds + 10)
-        self.producer.communicate(timeout=TIMEOUT_SECONDS)
-        require(self.producer.returncode == 0, "the producer has failed")
+        self.end_producer()
         self.drain("new")
         require(not self.drain("older"), "the older build got messages after the new one had drained the subscription")
 
