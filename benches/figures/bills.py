@@ -143,7 +143,7 @@ def render(document: Json) -> list[str]:
 def render_command(document: Json) -> list[str]:
     cell = f"{USUAL_RATE * MESSAGE_BYTES / 1e6:g} MB/s with a latency of up to {USUAL_MS / 1e3:g} s"
     caption = (
-        f"Measured and calculated with {release(document)}. Each bench ran for {document['seconds']} s. "
+        f"The latencies were measured with {release(document)}, in benches of {document['seconds']} s. "
         f"This command gives the bill for {cell}:"
     )
     return [caption, command(document["arguments"])]
