@@ -155,10 +155,14 @@ def has_lines(printed: str, shown: str) -> bool:
 
 
 def shortened(code: str) -> Iterator[str]:
-    """The long commands of a block, for seconds and without Kafka. So short a run may miss its objective."""
+    """The long commands of a block, for seconds, and with Kafka if it runs. So short a run may miss its objective."""
     commands = code.replace("\\\n", " ").replace("cargo run --release -- ", "s3mq ")
     for name, flags in re.findall(rf"^s3mq ({'|'.join(SHORT_RUNS)})([^#\n]*)", commands, re.MULTILINE):
-        kept = re.sub(r"--(duration|commit-intervals|transport|kafka-bootstrap) \S+", "", flags)
+        kept = re.sub(r"--(duration|commit-intervals) \S+", "", flags)
+        if "KAFKA_BOOTSTRAP" in os.environ:
+            kept = kept.replace("kafka:9092", os.environ["KAFKA_BOOTSTRAP"])
+        else:
+            kept = re.sub(r"--(transport|kafka-bootstrap) \S+", "", kept)
         kept = re.sub(r"--rates \S+|--range-start .* --range-step \S+", "--rates 1k", kept)
         yield f"s3mq {name} {kept} {SHORT_RUNS[name]} || [ $? = 4 ]\n"
 
