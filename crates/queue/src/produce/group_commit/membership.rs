@@ -5,8 +5,8 @@
 //! many steady rivals with the same interval that [`group_commit_pays`].
 //!
 //! A member leaves if it is no longer steady, if its commits are shared by too few producers, or if
-//! its leaders are late. It then has to be steady for four times as long before it joins again, so
-//! the choice doesn't flap. All times are taken from the producer's own clock.
+//! its leaders are late. It then has to be steady for four times as long before it joins again, up to
+//! a limit, so the choice doesn't flap. All times are taken from the producer's own clock.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -25,8 +25,10 @@ use crate::produce::cadence::Cadence;
 const STEADY_INTERVALS: f64 = 2.5;
 /// The factor by which that time grows whenever the producer leaves.
 const BACKOFF: f64 = 4.0;
+/// That time stops growing here, so that a bad hour doesn't keep a producer out for days.
+const MAX_STEADY_INTERVALS: f64 = 640.0;
 /// After this many commits that have paid, a member's earlier departures are forgotten.
-const COMMITS_TO_FORGET: u32 = 100;
+const COMMITS_TO_FORGET: u32 = 30;
 /// A rival counts for this many intervals after its entry was read.
 const RIVAL_INTERVALS: f64 = 2.5;
 
@@ -298,6 +300,6 @@ impl State {
         if self.paying_commits >= COMMITS_TO_FORGET {
             self.required_intervals = STEADY_INTERVALS;
         }
-        self.required_intervals *= BACKOFF;
+        self.required_intervals = MAX_STEADY_INTERVALS.min(self.required_intervals * BACKOFF);
     }
 }

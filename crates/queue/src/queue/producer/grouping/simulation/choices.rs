@@ -86,6 +86,18 @@ fn a_producer_with_pauses_joins_ever_more_rarely() {
 }
 
 #[test]
+fn producers_join_in_every_burst_that_is_long_enough_to_pay() {
+    let worker = Worker {
+        burst: 6 * SECOND,
+        pause: 3 * SECOND,
+        ..Worker::steady(INTERVAL, 410)
+    };
+
+    // Each joins in five bursts, and leaves in the four pauses between them.
+    assert_eq!(switch_counts(vec![worker; 3]), [9; 3]);
+}
+
+#[test]
 fn a_member_does_not_wait_for_the_group_to_flush_or_close() {
     let mut workers = vec![Worker::steady(SECOND, 70); 4];
     workers[0].burst = 15 * SECOND;
