@@ -233,6 +233,9 @@ impl GroupCommit {
         files: Vec<StoredFile>,
     ) -> Result<CommittedBy, CoreError> {
         self.forget_ended_epochs();
+        if let Some(file) = files.first() {
+            self.gatherer.peers.forget_silent(file.stamps.sealed_us);
+        }
         self.note_put_times(&files);
         self.has_announced = files.iter().any(is_announced);
         self.own = files;

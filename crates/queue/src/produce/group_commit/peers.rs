@@ -68,8 +68,13 @@ impl PeerProducers {
     /// Begins a round of gathering for the leader's batch that was sealed at `sealed_us`.
     pub(super) fn begin_round(&mut self, sealed_us: i64) {
         self.round = sealed_us as f64 / self.interval_us;
+    }
+
+    /// Forgets the producers that have had no file for long, when our batch was sealed.
+    pub(super) fn forget_silent(&mut self, sealed_us: i64) {
+        let round = sealed_us as f64 / self.interval_us;
         self.peers
-            .retain(|_, peer| self.round - peer.round < FORGOTTEN_AFTER);
+            .retain(|_, peer| round - peer.round < FORGOTTEN_AFTER);
     }
 
     /// Records a file of another producer. Recording the same file again has no effect.
@@ -148,6 +153,18 @@ mod tests {
             ['-', 'i', 'R'][missing as usize]
         };
         (0..).zip(sends.chars()).map(round).collect()
+    }
+
+    #[test]
+    fn a_silent_producer_is_forgotten_without_a_round_of_gathering() {
+        let mut peers = PeerProducers::new(Duration::from_micros(100));
+        let epoch = uuid::Uuid::nil();
+        peers.saw(ProducerEpoch { producer: 2, epoch }, 0);
+
+        peers.forget_silent(9_000);
+        assert_eq!(peers.peers.len(), 1);
+        peers.forget_silent(11_000);
+        assert!(peers.peers.is_empty());
     }
 
     #[test]
