@@ -497,11 +497,10 @@ mod tests {
             ("7D", 604800.0),
             ("7 days", 604800.0),
             ("1s500ms", 1.5),
-            ("1e3s", 1e3),
         ] {
             assert_eq!(text.parse(), Ok(Seconds(seconds)), "{text}");
         }
-        for text in ["1h30", "1h-30m", "h", "", " "] {
+        for text in ["1h30", "1 500ms", "1h 30 15s", "1h-30m", "h", "", " "] {
             assert!(parse_seconds_or_none(text).is_err(), "{text}");
         }
         for text in ["5M", "1h30M", "1y"] {

@@ -17,20 +17,25 @@ const UNITS: [CustomTimeUnit; 6] = [
 
 /// Parses numbers with units, such as `90m` or `1h30m`.
 pub fn parse(text: &str) -> Option<Duration> {
-    let text = text.trim();
-    // The parser would take the 30 of `1h30` for seconds.
-    if !text.ends_with(char::is_alphabetic) {
-        return None;
-    }
     let parser = CustomDurationParser::builder()
         .time_units(&UNITS)
         .allow_time_unit_delimiter()
-        .parse_multiple(None)
         .disable_infinity()
         .build();
-    let duration = parser.parse(text).ok()?.try_into().ok()?;
-    // The parser saturates at an overflow.
-    (duration < Duration::MAX).then_some(duration)
+    // Each term is parsed alone, or the 30 of `1h30` and the 1 of `1 500ms` would be seconds.
+    let mut rest = text.trim();
+    let mut total = Duration::ZERO;
+    loop {
+        let unit = &rest[rest.find(char::is_alphabetic)?..];
+        let after_term = unit.trim_start_matches(char::is_alphabetic);
+        let term = rest.strip_suffix(after_term)?;
+        total = total.checked_add(parser.parse(term).ok()?.try_into().ok()?)?;
+        rest = after_term.trim_start();
+        if rest.is_empty() {
+            // The parser saturates at an overflow.
+            return (total < Duration::MAX).then_some(total);
+        }
+    }
 }
 
 /// A duration in whole seconds, minutes, hours or days. The unit is the largest that fits twice.
