@@ -3,12 +3,16 @@
 //! A quote opens a field only after the delimiter, so a row's end may depend on the delimiter. The
 //! delimiter is *certain* if the header has only one of [`DELIMITERS`], and all rows have had as many
 //! fields as the header. A row is read if its end is the same with every delimiter that the file may
-//! have, or if it is valid RFC 4180. Any other row is an error.
+//! have, or if it is valid RFC 4180. Any other row is an error. While the delimiter is certain, the
+//! punctuation of [ordinary names](IN_COLUMN_NAMES) isn't taken for a possible delimiter.
 //!
 //! A CSV parser isn't used, because it needs the delimiter in advance, and reports no unclosed quote.
 
 /// The delimiters that are read.
 pub(super) const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
+
+/// The punctuation of ordinary column names, which is no sign of another delimiter.
+const IN_COLUMN_NAMES: &[u8] = b" _-./()";
 
 /// Whether a byte is a delimiter in some dialect, or a part of one.
 fn may_be_delimiter(byte: u8) -> bool {
@@ -187,13 +191,17 @@ impl Dialect {
             return Err(BadRow::TextAfterQuote);
         }
         // A stray quote would open a field if the byte before it were the real delimiter.
-        let is_suspect =
-            |byte: &u8| may_be_delimiter(*byte) && (self.is_ragged || self.header.contains(byte));
-        let may_be_other_dialect = scan.before_stray_quotes.iter().any(is_suspect);
+        let mut before_quotes = scan.before_stray_quotes.iter();
+        let may_be_other_dialect = before_quotes.any(|&byte| self.may_be_real_delimiter(byte));
         if may_be_other_dialect && RowScan::of_whole_row(row, None).is_none() {
             return Err(BadRow::DoubtfulEnd);
         }
         Ok(())
+    }
+
+    fn may_be_real_delimiter(&self, byte: u8) -> bool {
+        let may_split_header = self.header.contains(&byte) && !IN_COLUMN_NAMES.contains(&byte);
+        may_be_delimiter(byte) && (self.is_ragged || may_split_header)
     }
 
     fn learn_header(&mut self, row: &[u8]) {

@@ -463,6 +463,7 @@ mod tests {
             ["id;price, net", "1;\"a\nb\"", "2;5\" nail"],
             ["note", "\"a\nb\"", "a,b"],
             ["id,note", "1,say \"hi\"", "(5)\",\"a\nb\""],
+            ["id,size (net)", "1,pipe 5 \"", "2,(5)\""],
             // A quote after another delimiter than the table's is text.
             ["id,note", "1,a;\"b", "2,c"],
         ] {
