@@ -479,6 +479,12 @@ mod tests {
     }
 
     #[test]
+    fn the_line_that_tells_excel_the_delimiter_is_no_row() {
+        let rows = split(b"sep=;\r\na;b\r\nsep=;", Csv, 3).unwrap();
+        assert_eq!(rows, [b"a;b".as_slice(), b"sep=;"]);
+    }
+
+    #[test]
     fn a_row_whose_end_is_in_doubt_is_refused() {
         for (stream, line) in [
             ("id:note\n1:\"a\nb\"", 2),

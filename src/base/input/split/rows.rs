@@ -77,6 +77,11 @@ impl Splitter {
             self.count_blank_line();
             return Ok(());
         }
+        // A first line such as `sep=;` tells Excel the delimiter, and is no row.
+        if self.records == 0 && names_delimiter(row) {
+            self.next_number += 1;
+            return Ok(());
+        }
         let doubt = self.guesses.doubt_about_row(row)?;
         match self.rows.dialect.read(row, scan) {
             Ok(()) => {}
@@ -111,4 +116,8 @@ impl Splitter {
         self.next_number += scan.line_breaks_before_quote;
         format!("has a quote {how}; close it, and write a quote within a field as \"\"")
     }
+}
+
+fn names_delimiter(row: &[u8]) -> bool {
+    matches!(row.strip_prefix(b"sep="), Some([byte]) if !byte.is_ascii_alphanumeric())
 }
