@@ -38,7 +38,9 @@ async fn a_cut_cursor_hides_no_other_subscription_and_its_remedy_loses_nothing()
     let unknown = receive(store, "billing");
     snapshot!([stats.exits(1).errors(), cut.failure(1), unknown.failure(1)]);
 
-    store.delete(&key).await;
+    put_bytes(store, &key, whole.slice(..whole.len() - 1)).await;
+    let delete = "subscription delete --lake-path t --subscription billing";
+    s3mq_on(store, delete).run().exits(0);
     assert_eq!(receive(store, "billing").exits(0).stdout, "a\n");
 }
 
@@ -61,5 +63,35 @@ async fn stats_notices_each_cut_object_of_a_subscription() {
         let error = stats.exits(1).errors();
         assert!(error.contains(&format!("{key}: this object is damaged")));
         put_bytes(store, &key, whole).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscription_with_cut_objects_can_be_moved_and_deleted() {
+    let store = &TestStore::embedded().await;
+    let send = s3mq_on(store, "send --lake-path t").stdin_of("a\n");
+    send.run().exits(0);
+    receive(store, "billing").exits(0);
+
+    cut_objects(store, "/billing/members/").await;
+    let seek = "subscription seek --lake-path t --subscription billing --to earliest";
+    s3mq_on(store, seek).run().exits(0);
+    assert_eq!(receive(store, "billing").exits(0).stdout, "a\n");
+
+    cut_objects(store, "/billing/").await;
+    let delete = "subscription delete --lake-path t --subscription billing";
+    s3mq_on(store, delete).run().exits(0);
+    assert_eq!(receive(store, "billing").exits(0).stdout, "a\n");
+}
+
+/// Cuts the last byte off each object whose key contains `part`.
+async fn cut_objects(store: &TestStore, part: &str) {
+    let mut keys = keys(store).await;
+    keys.retain(|key| key.contains(part));
+    assert!(!keys.is_empty(), "{part}");
+    for key in keys {
+        let key = Path::from(key);
+        let whole = store.get(&key).await;
+        put_bytes(store, &key, whole.slice(..whole.len() - 1)).await;
     }
 }

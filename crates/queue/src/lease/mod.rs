@@ -26,6 +26,7 @@ mod watch;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_seam::random;
@@ -218,6 +219,25 @@ impl<T: LeaseState> LeaseObject<T> {
         })
     }
 
+    /// Replaces a damaged object with one that has `state` and no holder.
+    pub(super) async fn reset_if_damaged(&self, state: T) -> Result<(), CoreError> {
+        let reset = Record::unheld(state);
+        for _ in 0..MAX_TRIES {
+            let found = self.get_once().await?;
+            let Some((_, version)) = found.filter(|(bytes, _)| is_damaged_record(bytes)) else {
+                return Ok(());
+            };
+            match self.put(&reset, PutMode::Update(version.tag)).await {
+                Ok(_) => return Ok(()),
+                Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
+                Err(_) => {}
+            }
+            // The store may expect the ETag without quotes.
+            self.store.switch_to_bare_etags(&self.key).await;
+        }
+        Err(CoreError::NoConditions(self.key.clone()))
+    }
+
     /// Overwrites a marker object unconditionally, so that its ETag changes. Returns the new
     /// version. Don't use it on a lease that may have a holder.
     pub(super) async fn touch(&self) -> object_store::Result<UpdateVersion> {
@@ -228,6 +248,13 @@ impl<T: LeaseState> LeaseObject<T> {
     /// Reads the record and its version. `None` doesn't prove that the object is missing, since a
     /// 404 may be wrong.
     pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, Version)>, CoreError> {
+        let Some((bytes, version)) = self.get_once().await? else {
+            return Ok(None);
+        };
+        Ok(Some((self.parse(&bytes)?, version)))
+    }
+
+    async fn get_once(&self) -> Result<Option<(Bytes, Version)>, CoreError> {
         // Hedge the GET: the holder may be writing the object, and MinIO delays a GET that meets a
         // PUT.
         let get = |_| {
@@ -246,7 +273,7 @@ impl<T: LeaseState> LeaseObject<T> {
             version: object.meta.version.clone(),
         };
         let bytes = object.bytes().await.map_err(|error| self.failed(&error))?;
-        Ok(Some((self.parse(&bytes)?, Version { tag, age })))
+        Ok(Some((bytes, Version { tag, age })))
     }
 
     pub(super) fn key(&self) -> &Path {

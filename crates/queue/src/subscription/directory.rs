@@ -33,8 +33,8 @@ const CHANGE_MARKER: Uuid = Uuid::max();
 
 /// What to do about a damaged `cursor.json`. Without that object, the subscription doesn't exist.
 /// So retention would not keep its backlog, and a consumer with a later start would skip it.
-const DAMAGED_CURSOR: &str = "stop retention and the subscription's consumers, delete the object, \
-    and subscribe again from `earliest` with the same type, which repeats acknowledged messages";
+const DAMAGED_CURSOR: &str = "stop retention and the subscription's consumers, delete the \
+    subscription, and subscribe again from `earliest` with the same type, which repeats acknowledged messages";
 
 pub(super) fn cursor_object(
     lake: &Lake,
@@ -71,6 +71,22 @@ pub(super) async fn check_markers(lake: &Lake, name: &SubscriptionName) -> Resul
     let registration = member_object(lake, name, REGISTRATION);
     let change_marker = change_marker(lake, name);
     try_join(registration.read(), change_marker.read()).await?;
+    Ok(())
+}
+
+/// Resets each damaged object of a member, and both markers, which loses no message.
+pub(super) async fn reset_damaged_members(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> Result<(), CoreError> {
+    let mut ids = member_ids(lake, name, &SubscriptionState::default()).await?;
+    ids.extend([REGISTRATION, CHANGE_MARKER]);
+    for id in ids {
+        let member = member_object(lake, name, id);
+        member
+            .reset_if_damaged(SubscriptionState::default())
+            .await?;
+    }
     Ok(())
 }
 

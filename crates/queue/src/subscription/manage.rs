@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::SubscriptionOptions;
-use super::directory::{cursor_object, member_ids, member_object, read};
+use super::directory::{cursor_object, member_ids, member_object, read, reset_damaged_members};
 use super::known_commit::KnownCommit;
 use super::state::SubscriptionState;
 use crate::consume::consumer::Consumer;
@@ -18,6 +18,7 @@ use crate::error::CoreError;
 use crate::lease::{Record, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::subscription_spec::SubscriptionType;
 use crate::table::live_files::live_files;
 use crate::table::reading::Reading;
 
@@ -112,6 +113,7 @@ async fn seek(
         )));
     }
 
+    reset_damaged_members(lake, name).await?;
     let before = read(lake, name).await?.state;
     let generation = before.next_generation();
     let mut state = SubscriptionState::beginning_at(before.subscription_type, first);
@@ -160,10 +162,27 @@ pub(crate) fn delete_subscription<'a>(
     name: &'a SubscriptionName,
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
-        let before = read(lake, name).await?.state;
+        reset_damaged_members(lake, name).await?;
+        let before = match read(lake, name).await {
+            Err(CoreError::LeaseForeign { .. }) => reset_damaged_cursor(lake, name).await?,
+            saved => saved?.state,
+        };
         let deleted = SubscriptionState::deleted(before.subscription_type);
         replace(lake, name, &before, deleted).await
     })
+}
+
+/// Resets a damaged cursor once no member runs, and returns the subscription's state. Should the
+/// deletion then be interrupted, a consumer repeats messages and skips none.
+async fn reset_damaged_cursor(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> Result<SubscriptionState, CoreError> {
+    let start = Position::of_version(0);
+    let at_start = SubscriptionState::beginning_at(SubscriptionType::default(), start);
+    wait_for_members_to_expire(lake, name, &at_start).await?;
+    cursor_object(lake, name).reset_if_damaged(at_start).await?;
+    Ok(read(lake, name).await?.state)
 }
 
 /// Replaces the state of a subscription that has no active consumer. Frozen consumers are fenced,
