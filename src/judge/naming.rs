@@ -12,7 +12,7 @@ use crate::results::scope::Scope;
 use crate::results::settings::{differing_settings, display_name};
 
 /// The most characters of a name that the answer's table shows in full.
-pub(crate) const MAX_NAME_CHARS: usize = 26;
+pub(crate) const MAX_NAME_CHARS: usize = 27;
 
 /// The commit interval, as results name it.
 const INTERVAL: &str = "autocommit_duration_ms";

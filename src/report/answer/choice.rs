@@ -197,6 +197,7 @@ mod tests {
         kafka_ms: Option<u64>,
         store: StoreKind,
         store_usd: f64,
+        machines_hour: f64,
         flags: &'static str,
     }
 
@@ -207,6 +208,7 @@ mod tests {
         kafka_ms: Some(10),
         store: StoreKind::Aws,
         store_usd: 100.0,
+        machines_hour: 0.0,
         flags: "",
     };
 
@@ -219,6 +221,7 @@ mod tests {
             info.environment.store_traits.kind = self.store;
             info.price_basis.priced_store = Some(StoreKind::Aws);
             info.price_basis.region = Some("us-east-1".to_owned());
+            info.pricing.prices.machines_hour = self.machines_hour;
             info.pricing.broker_usd_per_month = Some(400.0);
 
             let mut step = costing(self.store_usd);
@@ -284,6 +287,17 @@ mod tests {
             ..on_minio
         };
         assert_takes(slow_kafka, '✓', "Take s3mq, since Kafka is neither");
+    }
+
+    #[test]
+    fn beside_own_machines_kafkas_row_says_that_it_has_only_a_share() {
+        let own_machines = Bench {
+            machines_hour: 1.0,
+            ..USUAL
+        };
+
+        let row = own_machines.answer().table.rows[2].concat();
+        assert!(row.contains("$400 for the topic's share"), "{row}");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::Tone;
 use crate::base::amounts::{latency, three_digits};
 use crate::base::measure::Percentiles;
 use crate::base::units::Rate;
+use crate::cost::KafkaCost;
 use crate::cost::Stored;
 use crate::judge::assessment::RunVerdict;
 use crate::judge::catch_up::CatchUp;
@@ -502,6 +503,10 @@ pub(super) fn candidate_cost(run: &Run) -> Option<String> {
     let amount = cost_cell(run)?;
     if run.measured.has_store() && !run.deployment.is_on_priced_store {
         return Some(format!("{amount} if on {}", run.price_list()));
+    }
+    let is_given = matches!(run.kafka_cost(), Some(KafkaCost::Given(_)));
+    if !run.measured.has_store() && is_given && run.deployment.machines_usd() > 0.0 {
+        return Some(format!("{amount} for the topic's share"));
     }
     Some(amount + &prices_suffix(run))
 }
