@@ -197,7 +197,7 @@ fn table() -> Vec<Declaration> {
             .summary(&[RUNS, MAINTAIN], "How long messages are kept: 1h, 7d"),
         option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
             .own_client(lacks::RETENTION)
-            .summary(&[MAINTAIN], "Wait for subscriptions [default: true]"),
+            .summary(&[MAINTAIN], "Wait for subscriptions"),
         table("preload-versions", &[RUNS]).varies(),
         table("append-to-existing", &[PRODUCER, SEND])
             .also(General, &[PRELOAD, CHECKPOINT])
