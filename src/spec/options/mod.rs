@@ -48,8 +48,8 @@ pub(crate) const MAX_LOCAL_PROCESSES: u32 = 64;
 /// Where a bench writes.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct OutputArgs {
-    /// Directory for the results. Earlier results in it stay, until a finished run needs the names
-    /// of their files
+    /// Directory for the results. A command that would replace earlier results first moves them to
+    /// a folder below `earlier/`
     #[arg(long, value_name = "DIR", default_value = "benchmark-results")]
     pub output_dir: PathBuf,
 
