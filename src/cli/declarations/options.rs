@@ -142,7 +142,7 @@ fn messages() -> Vec<Declaration> {
             .also(General, &[SEND])
             .own_client(lacks::ROWS)
             .summary(
-                &[RUNS, PRODUCER],
+                &[PLAN, SEARCHES, PRODUCER],
                 "Send your messages as rows of this schema",
             )
             .summary(&[SEND], "Create a queue of rows with these columns"),
@@ -169,7 +169,7 @@ fn table() -> Vec<Declaration> {
         table("client", &[RUNS, ROLES])
             .hidden_in(&[PLAN, SEARCHES])
             .varies()
-            .summary(&[ROLES], "s3mq, or the ordinary deltalake library"),
+            .summary(&[BENCH, ROLES], "s3mq, or the ordinary deltalake library"),
         // `tune` chooses the interval itself.
         table("commit-interval", &[RUNS, ROLES, SEND])
             .varies()

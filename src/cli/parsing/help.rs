@@ -368,6 +368,13 @@ mod tests {
     }
 
     #[test]
+    fn the_short_help_of_bench_names_all_three_candidates() {
+        let help = short_help("bench");
+        assert!(help.contains("--client "), "{help}");
+        assert!(help.contains("--transport "), "{help}");
+    }
+
+    #[test]
     fn every_command_is_in_one_group() {
         let mut definition = Cli::definition();
         let help = definition.render_long_help().to_string();
