@@ -3,13 +3,11 @@
 import csv
 import json
 import os
-from collections import Counter
 from pathlib import Path
-from statistics import median
 
 from . import kafka_tools
 from .kafka import kafka_version
-from .markdown import PERCENTILES, command, goal, ms, origin, percentiles, runs_of, table, thousands
+from .markdown import PERCENTILES, command, goal, origin, percentiles, table, thousands
 from .run import SCRIPTS, Json, Run, check, latency, output, read_result, unless_failed, verdict
 
 SIDES = {"delta": "MinIO", "kafka": "Kafka"}
@@ -84,25 +82,6 @@ def highest_rate(search: Json) -> str:
     if not search["is_confirmed"]:
         return f"{search['rate']:,.0f} (unconfirmed)"
     return f"{'at least ' if search['at_least'] else ''}{search['rate']:,.0f}"
-
-
-def median_percentiles(runs: list[Json]) -> list[str]:
-    figures = ([one[name] for one in runs] for name in ("p50_us", "p99_us"))
-    return [ms(None if None in values else median(values)) for values in figures]
-
-
-def render_headline(document: Json) -> list[str]:
-    rows, remarks = [], []
-    for side in SIDES.values():
-        runs = [one for one in document["rows"] if one["side"] == side]
-        rows.append([side, *median_percentiles(runs)])
-        doubts = Counter(one["verdict"] for one in runs if one["verdict"] != "sustained")
-        remarks += [f"The verdict was {doubt} in {times} of {side}'s runs." for doubt, times in doubts.items()]
-    method = f"Each latency is {runs_of(document['runs'])} of {document['seconds']} s at {RATE:,} messages a second."
-    return [
-        table(["", *PERCENTILES], rows),
-        " ".join([method, *remarks, origin(document)]),
-    ]
 
 
 def render_runs(document: Json) -> list[str]:

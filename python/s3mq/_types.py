@@ -132,7 +132,7 @@ class SubscriptionOptions(ConsumerOptions, total=False):
     max_backoff: double `nack_delay` with each delivery of a message, up to this.
     ack_timeout: deliver a message again that wasn't acknowledged in this time (default: never).
     max_redeliveries: how often a message is delivered again before it moves to `Queue.dead_letters` (default: no
-        limit).
+        limit). A message that crashes its consumers can take four crashes, even with a lower limit.
     ack_interval: the longest time between two saves of acknowledgements (default: 1 s), and at most a third of the
         lease.
     lease: how long the messages of a crashed or frozen consumer stay reserved for it (default: 3 s).

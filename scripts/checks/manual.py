@@ -50,7 +50,7 @@ TIMEOUT_SECONDS = 600
 README = ROOT / "README.md"
 # A newcomer reads these pages in this order, so their examples share a store and a directory.
 GUIDE = [ROOT / page for page in ("README.md", "docs/how-it-works.md", "docs/deciding.md")]
-FIRST_PATH = [*GUIDE, *(ROOT / "docs" / f"{page}.md" for page in ("messages", "subscriptions", "operating"))]
+FIRST_PATH = [*GUIDE, *(ROOT / "docs" / f"{page}.md" for page in ("messages", "operating"))]
 SHORT_RUNS = {
     "check": "--round-trips 1",
     "bench": "--duration 3s",

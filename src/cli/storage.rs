@@ -65,7 +65,8 @@ pub struct StorageArgs {
     #[arg(long, value_enum)]
     pub addressing: Option<Addressing>,
 
-    /// Also trust the CA certificates in this PEM file
+    /// Also trust the CA certificates in this PEM file [default for AWS: AWS_CA_BUNDLE, or the
+    /// profile's ca_bundle]
     #[arg(long, value_name = "FILE", conflicts_with = "insecure")]
     pub ca_cert: Option<PathBuf>,
 

@@ -103,7 +103,7 @@ pub(crate) enum Event {
     Failed {
         /// The error message, on one line.
         error: String,
-        /// The exit code, as listed in docs/commands.md.
+        /// The exit code, as listed in `s3mq --help`.
         exit_code: u8,
         /// Requests of a checkpoint that failed, retries included.
         #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! What releases have stored still opens (docs/compatibility.md). The files are in
+//! What releases have stored still opens (CHANGELOG.md). The files are in
 //! `tests/released`.
 
 use std::fs;

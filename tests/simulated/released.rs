@@ -1,4 +1,4 @@
-//! Benches that build on the results of releases (docs/compatibility.md).
+//! Benches that build on the results of releases (CHANGELOG.md).
 
 use crate::support::excerpts::lines_with;
 use crate::support::harness::s3mq;

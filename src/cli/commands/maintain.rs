@@ -73,7 +73,8 @@ pub(crate) struct Args {
     #[arg(long)]
     dry_run: bool,
 
-    /// Keep running until interrupted, with this pause between rounds
+    /// Keep running until interrupted, with this pause between rounds. A signal gives exit code
+    /// 130, so tell your service manager that this code is a normal stop
     #[arg(long, value_name = "SECONDS")]
     every: Option<Seconds>,
 

@@ -14,7 +14,8 @@ use s3mq_server::{Faults, FaultsError};
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FaultArgs {
     /// Make the embedded store inject faults, such as delays, refusals, resets, lost responses and
-    /// stalls. The TOML file has rules that say which requests get which fault (docs/simulating.md)
+    /// stalls. The TOML file has rules that say which requests get which fault
+    /// (crates/server/reference.md)
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
 }

@@ -14,7 +14,7 @@ use s3mq_server::Model;
 pub(crate) struct ModelArgs {
     /// Make the embedded store imitate the latencies of another store. Give s3-standard, s3-express
     /// or minio-lan, which follow published figures, or a TOML file of your own. Results are marked
-    /// as modelled (docs/simulating.md)
+    /// as modelled (crates/server/reference.md)
     #[arg(long, value_name = "MODEL|FILE")]
     store_model: Option<String>,
 }

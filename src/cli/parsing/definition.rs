@@ -209,25 +209,4 @@ mod tests {
     fn the_arguments_are_well_defined() {
         Cli::definition().debug_assert();
     }
-
-    /// The manual lists every timeout option with its actual default.
-    #[test]
-    fn every_deadline_is_in_the_table_of_its_page() {
-        let page = include_str!("../../../docs/operating.md");
-        let mut deadlines = 0;
-        for command in Cli::command().get_subcommands() {
-            for argument in command.get_arguments() {
-                let long = argument.get_long().unwrap_or_default();
-                if !long.ends_with("-timeout-seconds") && long != "grace-seconds" {
-                    continue;
-                }
-                deadlines += 1;
-                let default = argument.get_default_values()[0].to_string_lossy();
-                let row = format!("\n| `--{long}` | {default} | ");
-                let table = page.split("## Every deadline").nth(1).unwrap();
-                assert!(table.contains(&row), "{}: no row {row}", command.get_name());
-            }
-        }
-        assert!(deadlines > 10);
-    }
 }

@@ -50,7 +50,7 @@ pub(crate) struct ReceiveOptions {
     count: Option<u64>,
 
     /// Wait for new messages, and for the table if there is none yet [default: stop at the version
-    /// that is the latest at the start]
+    /// that is the latest at the start, once all consumers of a subscription have acknowledged it]
     #[arg(long, short)]
     follow: bool,
 

@@ -43,7 +43,8 @@ pub(crate) struct SendOptions {
     add_columns: bool,
 
     /// If a line doesn't fit the table or seems to be no whole message, append it to this file with
-    /// its line number and the reason, and go on
+    /// its line number and the reason, and go on. When you pipe corrected lines from such a file,
+    /// name a new one, or `send` may read what it appends
     #[arg(long, value_name = "FILE")]
     rejected: Option<PathBuf>,
 

@@ -115,7 +115,8 @@ impl SubscriptionBuilder {
 
     /// How often a message is redelivered before it moves to [`Queue::dead_letters`]; unlimited by
     /// default. With a limit, messages that fail together are redelivered in ever smaller batches,
-    /// and singly on their last attempt.
+    /// and singly on their last attempt. A message that crashes its consumers can take four crashes
+    /// to become a dead letter, even with a lower limit.
     pub fn max_redeliveries(mut self, redeliveries: u32) -> Self {
         self.options.max_redeliveries = Some(redeliveries);
         self

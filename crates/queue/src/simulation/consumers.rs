@@ -7,7 +7,7 @@ use super::*;
 
 /// How long a worker waits for a message, which is less than any lease.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// How long a worker waits if a data file is lost. docs/subscriptions.md asks for this long.
+/// How long a worker waits if a data file is lost. docs/messages.md asks for this long.
 const PATIENCE_FOR_LOST_FILES: Duration = Duration::from_secs(5);
 /// How long a worker waits to open the subscription, as a standby does.
 const OPENING_PATIENCE: Duration = Duration::from_secs(20);

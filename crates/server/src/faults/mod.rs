@@ -1,5 +1,5 @@
 //! Injects failures of a store or the network, as the rules in a fault file say
-//! (`docs/simulating.md`). [`Faults`] is the parsed file, which is validated before the server
+//! (`reference.md`). [`Faults`] is the parsed file, which is validated before the server
 //! starts. [`Plan`] decides which rules fire on a request, counts them, and applies them before and
 //! after the request is served.
 //!

@@ -1,5 +1,5 @@
 //! A latency model: every request takes as long as it would on a store whose figures are published
-//! (`docs/simulating.md`). This server's own work happens within that time, and isn't added to it.
+//! (`reference.md`). This server's own work happens within that time, and isn't added to it.
 //!
 //! A write takes effect once its body has arrived and half of its latency has passed. A read looks
 //! its object up after half of its latency, and responds after the full latency. The latency of a

@@ -17,7 +17,8 @@ pub(crate) struct ObjectiveArgs {
     ///
     /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
     /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
-    /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
+    /// a month), and lost, duplicated and unsent (numbers of messages). Even in a healthy run,
+    /// achieved is slightly below the rate, so ask for 99 % of it. The exit code is 4 if the
     /// objective is missed. If variants differ only in commit interval, group commit or client,
     /// each rate needs only one of them that meets the objective. May be repeated
     #[arg(

@@ -128,7 +128,9 @@ pub const PERMITS: Metric = Metric {
 pub const WAITED: Metric = Metric {
     name: "s3mq_subscription_waited_seconds",
     kind: Total,
-    help: "Total time that delivery has waited, by reason",
+    help: "Total time that delivery has waited, by reason: for new messages (data), the store \
+           (reads), a free handler (permits), a key or a backoff (keys), acknowledgements, or the \
+           lease",
 };
 
 pub const IS_ANSWERING: Metric = Metric {
