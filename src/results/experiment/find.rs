@@ -7,6 +7,7 @@ use std::path::Path;
 
 use super::stored::StoredRecords;
 use super::{Experiment, guess, read_record};
+use crate::base::input;
 use crate::results::files::ownership::{RateFile, places_of_sweeps, rates_in};
 use crate::results::read_error::ReadError;
 use crate::results::record::{Ending, Record};
@@ -166,7 +167,10 @@ pub(crate) fn why_no_results(directory: &Path) -> ReadError {
     }
     for file in RateFile::all_in(directory) {
         if file.is_json && !file.is_partial {
-            return ReadError::ForeignFile(file.path);
+            return match input::read_result(&file.path) {
+                Ok(_) => ReadError::ForeignFile(file.path),
+                Err(error) => ReadError::unreadable(&file.path, error),
+            };
         }
     }
     ReadError::NoResults(directory.to_owned())
