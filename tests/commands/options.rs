@@ -62,7 +62,6 @@ fn two_values(option: &Arg) -> [String; 2] {
         "nack-rate" => ["0.1", "0.2"],
         "retention" => ["7000", "8000"],
         "compression-ratio" => ["2", "3"],
-        "delay" => ["list=1ms", "list=2ms"],
         "vary" => ["seed=1,2", "seed=3,4"],
         _ => ["70", "80"],
     };
@@ -120,9 +119,14 @@ fn varying_any_option_names_the_value_that_it_replaces() {
             continue;
         }
         varied += 1;
+        assert_warns(&from_file, &format!("--{name}"));
+
         let from_variable = with_variable(&line, &sample.variable(), &values[0]);
-        for finished in [from_file, from_variable] {
-            assert_warns(&finished, &format!("--{name}"));
+        if name == "key" {
+            // A bench ignores S3MQ_KEY, which is meant for `send`, so it replaces nothing.
+            assert_eq!(from_variable.exits(0).stderr, "");
+        } else {
+            assert_warns(&from_variable, &format!("--{name}"));
         }
     }
     assert!(varied > 45, "{varied}");
