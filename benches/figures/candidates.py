@@ -23,8 +23,15 @@ def measure(run: Run) -> Json:
 
 
 def render_answer(document: Json) -> list[str]:
-    return [f"```text\n{document['answer']}\n```"]
+    _stores, headline, table, _notes = document["answer"].split("\n\n")
+    return [f"```text\n{headline}\n\n{table}\n```"]
 
 
 def render_method(document: Json) -> list[str]:
-    return [command(document["arguments"]), origin(document, f", {document['servers']}")]
+    notes = document["answer"].rpartition("\n\n")[2]
+    return [
+        command(document["arguments"]),
+        "Below its table, the answer says what was measured:",
+        f"```text\n{notes}\n```",
+        origin(document, f", {document['servers']}"),
+    ]
