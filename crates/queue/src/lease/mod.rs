@@ -59,7 +59,8 @@ const DELETER: &str = "a process that deleted it";
 /// How each stored [`Record`] begins.
 const RECORD_START: &[u8] = br#"{"generation":"#;
 /// What to do about a damaged object whose state can be done without.
-const DELETE_IT: &str = "delete it, which loses no message";
+const DELETE_IT: &str = "delete this object with your store's client; no message is lost, but \
+    acknowledged messages may come again";
 
 /// State that the holder saves in the lease's object.
 pub(super) trait LeaseState:

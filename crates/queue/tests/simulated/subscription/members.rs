@@ -377,7 +377,7 @@ async fn a_new_coordinator_fails_at_a_damaged_registration(store: &TestStore) {
     drop(coordinator);
 
     let error = in_time(successor.receive()).await.unwrap_err();
-    let advice = format!("{name}: this object is damaged; delete it");
+    let advice = format!("{name}: this object is damaged; delete this object");
     assert!(error.to_string().contains(&advice), "{error}");
 }
 
