@@ -6,8 +6,8 @@
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
 pub(crate) enum LineDoubt {
     #[error(
-        "ends within a quoted CSV field, so its row may be cut; write one record a line, or use \
-         `s3mq send --format csv`"
+        "ends within a quoted CSV field, so its row may be cut; write one record a line, or give \
+         `--format csv` (for a payload file, `--payload-format csv`)"
     )]
     CutRow,
     #[error("looks like UTF-16 without a byte order mark; save it as UTF-8")]
