@@ -68,6 +68,17 @@ fn a_bad_sample_is_refused_with_its_place() {
 }
 
 #[test]
+fn no_schema_is_proposed_for_csv() {
+    let schema = s3mq("schema --format csv").stdin_of("id,note\n1,a\n").run();
+
+    let error = schema.failure(2);
+    assert!(
+        error.contains("convert each row to a line of JSON"),
+        "{error}"
+    );
+}
+
+#[test]
 fn mistakes_with_a_schema_are_told_their_remedy() {
     let store = Store::start();
     let send = |flags: &str, schema: &str| {

@@ -21,12 +21,17 @@ pub(crate) struct Args {
     #[arg(value_name = "FILE")]
     sample: Option<PathBuf>,
 
-    /// How rows are delimited
+    /// How rows are delimited. They must be JSON, so `csv` is refused
     #[arg(long, value_enum, default_value = "lines")]
     format: PayloadFormat,
 }
 
 pub(super) fn run(args: &Args) -> Result<Exit, Failure> {
+    if args.format == PayloadFormat::Csv {
+        return Err(Failure::usage(
+            "typed rows can't be read from CSV; convert each row to a line of JSON",
+        ));
+    }
     let proposal = match &args.sample {
         Some(path) if path.as_os_str() != "-" => File::open(path)
             .and_then(|file| propose(file, args.format))
