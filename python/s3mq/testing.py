@@ -26,6 +26,7 @@ class Store:
 
     It runs until it is closed or garbage collected. `faults` is the text of a fault file of `s3mq serve`, and `model`
     the name of a store whose latency it imitates, such as "s3-standard".
+    The repository has fault files in examples/faults, and their syntax in crates/server/reference.md.
     """
 
     def __init__(self, bucket: str = "s3mq", *, faults: str | None = None, model: str | None = None) -> None:

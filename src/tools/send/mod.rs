@@ -44,7 +44,8 @@ pub(crate) struct SendOptions {
 
     /// If a line doesn't fit the table or seems to be no whole message, append it to this file with
     /// its line number and the reason, and go on. When you pipe corrected lines from such a file,
-    /// name a new one, or `send` may read what it appends
+    /// name a new one, or `send` may read what it appends. Broken quotes of `--format csv` still
+    /// end `send`
     #[arg(long, value_name = "FILE")]
     rejected: Option<PathBuf>,
 

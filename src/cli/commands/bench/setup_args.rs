@@ -48,8 +48,8 @@ pub(crate) struct SetupArgs {
     pub(crate) run: RunFlags,
 
     /// How long consumers may take to catch up after the last producer has finished. A run that
-    /// takes longer gets the verdict `collapsed`. An outage of the store doesn't count towards this
-    /// time, but an outage of Kafka does
+    /// takes longer is not sustained, and has no latency. An outage of the store doesn't count
+    /// towards this time, but an outage of Kafka does
     #[arg(long, value_name = "SECONDS", default_value = "60")]
     drain_timeout_seconds: Seconds,
 
