@@ -5,6 +5,8 @@ use crate::history::{DAY, Role, SECOND};
 
 /// The requests that an operation may take on a log of any length. Most are for finding the end.
 const REQUEST_BUDGET: usize = 300;
+/// The further round of the search for the end, if another writer moves the end meanwhile.
+const REQUESTS_FOR_MOVED_END: usize = 32;
 /// The further requests for each version that others commit meanwhile.
 const REQUESTS_PER_RIVAL: usize = 4;
 
@@ -41,11 +43,16 @@ pub(super) fn requests(oracle: &Oracle<'_>) -> Checked {
             continue;
         }
         let commits = oracle.record.commit_times.iter();
+        let mut budget = REQUEST_BUDGET;
+        // One of these commits may be the operation's own.
+        if commits.clone().filter(|at| cost.span.contains(*at)).count() > 1 {
+            budget += REQUESTS_FOR_MOVED_END;
+        }
         // With group commit, the entries of the last seconds may have the producer's own files.
         let recently = cost.span.start.saturating_sub(7 * SECOND)..cost.span.end;
         let rivals = commits.filter(|at| recently.contains(*at));
         require!(
-            cost.requests <= REQUEST_BUDGET + REQUESTS_PER_RIVAL * rivals.count(),
+            cost.requests <= budget + REQUESTS_PER_RIVAL * rivals.count(),
             "{} takes {} requests at {:?}",
             cost.operation,
             cost.requests,

@@ -2,7 +2,7 @@
 
 use super::{Checked, Oracle};
 use crate::history::Answer;
-use crate::record::{Delivery, overlap};
+use crate::record::{Delivery, NEVER, overlap};
 
 /// A crash loses the latest deliveries, so this many may be needed whatever the limit is.
 const CRASHES_TO_FIND_A_MESSAGE: u32 = 4;
@@ -19,7 +19,14 @@ pub(super) fn repeats(oracle: &Oracle<'_>) -> Checked {
                 oracle.end_of(previous) < at,
                 "two handlers have {id:?} at {at:?}"
             );
-            let is_settled = previous.answer.settles() && oracle.is_answered_in_time(previous);
+            // A slot is handed over at the ack timeout, even if its dead letter is still on its way.
+            let timeout = oracle.timeout_of(previous);
+            let is_buried_late = previous.answer == Answer::BuryRow
+                && message.is_dead_letter_at(NEVER)
+                && !message.is_dead_letter_at(timeout);
+            let is_settled = previous.answer.settles()
+                && oracle.is_answered_in_time(previous)
+                && !is_buried_late;
             require!(!is_settled, "{id:?} is settled, and comes again at {at:?}");
         }
     }

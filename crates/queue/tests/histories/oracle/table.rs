@@ -87,7 +87,11 @@ pub(super) fn checkpoints(oracle: &Oracle<'_>) -> Checked {
     let interval = oracle.history.checkpoint_interval.unwrap_or(1_000) as usize;
     // In a long log, the distance grows to a twentieth of the versions, in whole intervals.
     let twentieth = (oracle.record.latest_version as usize).div_ceil(20);
-    let distance = twentieth.next_multiple_of(interval);
+    let mut distance = twentieth.next_multiple_of(interval);
+    // A due checkpoint is skipped while the previous one still waits for its listings.
+    if !oracle.history.log_listing_time.is_zero() {
+        distance *= 2;
+    }
     for &entries in &oracle.record.entries_to_open {
         require!(
             entries <= distance + 2,

@@ -92,8 +92,13 @@ async fn drain_once(world: &World) -> Result<(), Error> {
     running.live(MILLISECOND).await
 }
 
+/// Whether the log no longer has the snapshot's version, although its rows may still be in the table.
+/// They may be if another client has cleaned the log, or has restored rows.
 fn has_lost_its_snapshot(world: &World, error: &Error) -> bool {
-    world.record().foreign_cleanup_at.is_some() && error.to_string().contains("to `snapshot`")
+    let record = world.record();
+    let has_restored = record.messages.values().any(|one| one.is_restored());
+    let may_keep_rows = record.foreign_cleanup_at.is_some() || has_restored;
+    may_keep_rows && error.to_string().contains("to `snapshot`")
 }
 
 impl<'a> Running<'a> {
