@@ -63,6 +63,11 @@ impl Cutoffs {
         }
     }
 
+    /// Whether a subscription may need every data file that is left, as it does within a snapshot.
+    pub(super) fn keeps_all_files(&self) -> bool {
+        self.messages_ms == 0
+    }
+
     /// The subscriptions for which messages stay that are older than the retention.
     pub(super) fn held_back(mut self, options: &RetentionOptions) -> Vec<SubscriptionBehind> {
         if !options.keep_unacknowledged {

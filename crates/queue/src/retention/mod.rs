@@ -276,16 +276,7 @@ async fn round(
     // The lists of files may be large, so each is freed before the next step that needs memory.
     drop(plan);
     drop(selected);
-    let deleted = delete_old(
-        lake,
-        &opened,
-        files,
-        &vacuum,
-        now_ms,
-        cutoffs.log_ms,
-        previous,
-    )
-    .await?;
+    let deleted = delete_old(lake, &opened, files, &vacuum, now_ms, &cutoffs, previous).await?;
     drop(vacuum);
     checkpoint_requests.add(&deleted.checkpoint_requests);
     if is_worth_a_checkpoint {
@@ -365,12 +356,15 @@ async fn delete_old(
     files: TableFiles,
     vacuum: &Arc<Vacuum>,
     known_ms: i64,
-    expires_ms: i64,
+    cutoffs: &Cutoffs,
     previous: Option<LastRound>,
 ) -> Result<DeletedCounts, CoreError> {
-    let cleaned = log_cleanup::clean(lake, table.version, expires_ms, previous).await?;
+    let cleaned = log_cleanup::clean(lake, table.version, cutoffs.log_ms, previous).await?;
     let mut data_files = 0;
-    if let Some(oldest_ms) = cleaned.oldest_entry_ms {
+    // A snapshot may have files that were merged since, and whose entries another client has cleaned.
+    if let Some(oldest_ms) = cleaned.oldest_entry_ms
+        && !cutoffs.keeps_all_files()
+    {
         // In a copied table, an entry may be dated long after the files that it adds.
         let committed_ms =
             log_cleanup::first_commit_ms(lake, cleaned.versions.end..=table.version).await?;
@@ -398,7 +392,7 @@ async fn make_room_and_fail<T>(
     {
         let vacuum = Arc::new(Vacuum::with_listing(lake, options.deleted_file_retention).await?);
         let (files, _) = TableFiles::read(lake, version, Selection::NONE_OF_OURS).await?;
-        deleted = delete_old(lake, table, files, &vacuum, known_ms, cutoffs.log_ms, None).await?;
+        deleted = delete_old(lake, table, files, &vacuum, known_ms, &cutoffs, None).await?;
     }
     let problem = format!(
         "the store is full, and expiring messages takes a commit; \

@@ -83,6 +83,32 @@ fn a_merged_file_has_rows_that_another_client_has_cleaned_from_the_log() {
 }
 
 #[test]
+fn the_merged_files_of_an_unfinished_snapshot_stay_after_another_client_has_cleaned_the_log() {
+    let worker = Worker {
+        lifetime: SECOND,
+        ..Worker::default()
+    };
+    let cron = Cron {
+        pause: DAY,
+        rounds: 4,
+    };
+    let record = assert_promises_hold(&History {
+        start: StartAt::Snapshot,
+        retention: 30 * DAY,
+        keeps_unacknowledged: true,
+        ..history([
+            at(0, with_bad_message(Answer::Nack)),
+            at(100_000, one_message()),
+            at(100_010, Role::OtherClient(Operation::CleanLog)),
+            at(100_020, Role::Workers(vec![worker])),
+            at(100_030, compaction(2)),
+            at(100_040, Role::Cron(cron)),
+        ])
+    });
+    assert_eq!(merged_messages(&record), 21);
+}
+
+#[test]
 fn another_client_has_appended_between_merged_files() {
     let record = assert_promises_hold(&history([
         at(0, one_message()),
