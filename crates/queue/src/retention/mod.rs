@@ -260,13 +260,13 @@ async fn round(
         compacted_files = compact(lake, &mut committer, &opened, listing, &plan).await?;
     }
 
-    if committer.tip() == opened.version
-        && let Some(newest_entry_ms) = lake.written_ms(&lake.entry_key(opened.version)).await?
-        && vacuum
-            .needs_newer_entry(lake, &files, newest_entry_ms)
-            .await?
-    {
-        commit_nothing(lake, &mut committer).await?;
+    if committer.tip() == opened.version {
+        // `delete_old` goes by the same time, which is that of the commit's first attempt.
+        let newest = lake.read_backlog_entry(opened.version).await?;
+        let newest_ms = newest.earliest_ms();
+        if newest.bytes.is_some() && vacuum.needs_newer_entry(lake, &files, newest_ms).await? {
+            commit_nothing(lake, &mut committer).await?;
+        }
     }
 
     // Without a new checkpoint, each query would replay the addition and the removal of every

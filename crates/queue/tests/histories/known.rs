@@ -447,6 +447,34 @@ fn a_damaged_checkpoint_does_not_keep_expired_data_in_an_idle_queue() {
 }
 
 #[test]
+fn an_idle_queue_is_emptied_although_its_last_commit_was_slow() {
+    let closes_after_an_hour = Producer {
+        silence: 3_600 * SECOND,
+        ..Producer::default()
+    };
+    let slow = Process {
+        round_trip: 500 * MILLISECOND,
+        ..at(0, Role::Producer(closes_after_an_hour))
+    };
+    let cron = Cron {
+        pause: DAY / 4,
+        rounds: 24,
+    };
+    // For one of these times, the file's grace period ends while the last commit is on its way.
+    for seconds in 5..20 {
+        assert_promises_hold(&History {
+            retention: 3 * DAY,
+            deleted_file_retention: 3_600 * SECOND,
+            ..history([
+                slow.clone(),
+                at(seconds, one_message()),
+                at(4_000, Role::Cron(cron)),
+            ])
+        });
+    }
+}
+
+#[test]
 fn a_queue_opens_while_a_round_replaces_its_damaged_checkpoint() {
     for replacement in at_each_moment(at(40, round())) {
         assert_promises_hold(&History {
