@@ -66,17 +66,20 @@ impl VariedOption {
         let text = self.value.as_str();
         let whole = |count: u64| u128::from(count) * 1_000_000;
         let fractional = |number: f64| (number * 1e6).round() as u128;
+        let plain = parse_number(text)
+            .filter(|number| *number >= 0.0)
+            .map(fractional);
         // Only the option tells whether `2m` is two minutes or two million.
         let exact = if self.name == COMMIT_INTERVAL || self.name.ends_with("-ms") {
             parse_ms(text).ok().map(whole)
         } else if DURATIONS.contains(&self.name.as_str()) || self.name.ends_with("-seconds") {
             text.parse().ok().map(Seconds::as_f64).map(fractional)
         } else {
-            parse_count(text).or(parse_bytes(text).ok()).map(whole)
+            // A size comes last, since 1.4 would be rounded to a whole byte.
+            let size = parse_bytes(text).ok().map(whole);
+            parse_count(text).map(whole).or(plain).or(size)
         };
-        exact.or(parse_number(text)
-            .filter(|number| *number >= 0.0)
-            .map(fractional))
+        exact.or(plain)
     }
 
     pub(crate) fn meaning(&self) -> Meaning<'_> {
@@ -246,7 +249,8 @@ mod tests {
     fn values_sort_by_what_they_mean_to_their_option() {
         for (name, values) in [
             ("retention", ["2m", "3600", "7d"]),
-            ("compression-ratio", ["1", "1.5", "4"]),
+            ("compression-ratio", ["1.2", "1.4", "4"]),
+            ("nack-rate", ["0", "0.1", "0.2"]),
             ("keys", ["900k", "2m", "3000000"]),
             ("message-size", ["900", "1KB", "1KiB"]),
             ("ack-interval-ms", ["500", "1s", "1500"]),
