@@ -66,10 +66,10 @@ fn a_signal_ends_both_commands_while_the_store_is_frozen() {
     let patient = "--stall-timeout-seconds 1h --request-timeout-seconds 1h";
     let mut follower = receive(&store, &format!("--follow --subscription s {patient}")).spawn();
     let script = format!(
-        "mkfifo pipe; exec 0<>pipe; echo a >&0; exec \"$0\" send --lake-path t --commit-interval 10ms {patient}"
+        "mkfifo pipe; exec 0<>pipe; echo abc >&0; exec \"$0\" send --lake-path t --commit-interval 10ms {patient}"
     );
     let sender = shell(&store, &script).spawn();
-    follower.wait_for_line("the message", |line| (line == "a").then_some(()));
+    follower.wait_for_line("the message", |line| (line == "abc").then_some(()));
 
     store.signal(Signal::STOP);
     sender.signal(Signal::TERM);
