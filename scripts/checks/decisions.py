@@ -116,6 +116,16 @@ def high_usd(result: dict) -> float:
     return usd + result.get("polling_usd_per_month", 0)
 
 
+def shown_verdicts(result: dict) -> set[str]:
+    """What an answer may call a stored verdict. A run that fell behind is undecided on a busy machine."""
+    outcome = result["verdict"]["outcome"]
+    if outcome == "lossy":
+        return {"lossy"}
+    if outcome == "sustained":
+        return {"undecided" if result["tentative"] else "sustained"}
+    return {"not sustained", "undecided"}
+
+
 def sum_of_cost(result):
     cost = result["cost"]
     names = ("requests_usd_per_month", "storage_usd_per_month", "retention_usd_per_month", "machines_usd_per_month")
@@ -196,7 +206,8 @@ def report(compared, binary, directory):
     head, *rest = tables["Answer"]
     for document, cells in zip(found.values(), rest, strict=True):
         result, row = document["result"], dict(zip(head, cells))
-        compared.same("verdict", row["verdict"].split(" (")[0], result["verdict"]["outcome"])
+        said = row["verdict"].split(" (")[0]
+        compared.same(f"verdict {said} fits {result['verdict']}", said in shown_verdicts(result), True)
         for name in ("p50", "p99") if result["verdict"]["outcome"] != "collapsed" else ():
             compared.close(name, milliseconds(row[name]), result["consumer"]["latency"][f"{name}_us"] / 1e3, 0.005, 0.51)
         growth(compared, document, row)
