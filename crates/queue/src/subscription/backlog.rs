@@ -66,8 +66,8 @@ pub(super) struct BacklogCounter {
     unread_versions: Range<u64>,
     /// The number of messages in `unread_versions`.
     unread_messages: u64,
-    /// The first of `unread_versions` that has a message, as far as it has been searched for.
-    first_unread: u64,
+    /// When the first message of `unread_versions` was committed, once it has been found.
+    first_unread_ms: Option<i64>,
     /// The table's layout, which is loaded lazily.
     layout: Arc<OnceCell<Layout>>,
     /// Whether versions that remove rows were left out.
@@ -190,23 +190,35 @@ impl BacklogCounter {
         Ok(counted)
     }
 
-    /// The version of the oldest message in the last count; `None` if there is no backlog. This
-    /// takes at most one request, and one more for each version without messages that comes first.
-    pub(super) async fn oldest_version(
+    /// When the oldest message of the last count was committed; `None` if there is no backlog.
+    /// While nothing is dispatched, only the first call sends requests.
+    pub(super) async fn oldest_commit_ms(
         &mut self,
         lake: &Lake,
         state: &SubscriptionState,
         counted: &BacklogCount,
-    ) -> Result<Option<u64>, CoreError> {
-        if counted.backlog == 0 || counted.oldest_read.is_some() {
-            return Ok(counted.oldest_read);
+    ) -> Result<Option<i64>, CoreError> {
+        if counted.backlog == 0 {
+            return Ok(None);
         }
+        if let Some(version) = counted.oldest_read {
+            return commit_ms(lake, version).await;
+        }
+        if self.first_unread_ms.is_none() {
+            self.first_unread_ms = self.find_first_unread_ms(lake, state).await?;
+        }
+        Ok(self.first_unread_ms)
+    }
+
+    async fn find_first_unread_ms(
+        &self,
+        lake: &Lake,
+        state: &SubscriptionState,
+    ) -> Result<Option<i64>, CoreError> {
         let counter = VersionCounter::new(lake, state, self.layout.clone());
-        let start = self.first_unread.max(self.unread_versions.start);
-        for version in start..self.unread_versions.end {
-            self.first_unread = version;
+        for version in self.unread_versions.clone() {
             if counter.sum(version..version + 1).await?.messages > 0 {
-                return Ok(Some(version));
+                return commit_ms(lake, version).await;
             }
         }
         Ok(None)
@@ -262,9 +274,8 @@ impl BacklogCounter {
             Some(messages) => messages,
             None => reader.sum_by_checkpoints(versions.clone()).await?,
         };
-        if versions.start < self.unread_versions.start {
-            // A seek has moved the cursors back.
-            self.first_unread = versions.start;
+        if versions.start != self.unread_versions.start {
+            self.first_unread_ms = None;
         }
         self.unread_versions = versions;
         self.unread_messages = messages;
@@ -296,6 +307,15 @@ impl BacklogCounter {
         let added = reader.sum(before.end..versions.end).await?;
         Ok(Some(left + added.messages))
     }
+}
+
+/// When a version was committed; `None` if retention has deleted it.
+async fn commit_ms(lake: &Lake, version: u64) -> Result<Option<i64>, CoreError> {
+    let entry = lake.read_backlog_entry(version).await?;
+    if entry.bytes.is_none() {
+        return Ok(None);
+    }
+    Ok(Some(entry.earliest_ms()))
 }
 
 /// Whether the backlog has a message of a `version`, whose entry this is.

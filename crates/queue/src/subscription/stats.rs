@@ -179,15 +179,10 @@ impl SubscriptionMonitor {
         counted: &BacklogCount,
     ) -> Result<Option<u64>, CoreError> {
         let lake = &self.lake;
-        let Some(version) = self.backlog.oldest_version(lake, state, counted).await? else {
+        let Some(committed_ms) = self.backlog.oldest_commit_ms(lake, state, counted).await? else {
             return Ok(None);
         };
-        let entry = lake.read_backlog_entry(version).await?;
-        if entry.bytes.is_none() {
-            // Retention has deleted the version since the count.
-            return Ok(None);
-        }
-        let age_ms = lake.store().now_ms() - entry.earliest_ms();
+        let age_ms = lake.store().now_ms() - committed_ms;
         Ok(Some(u64::try_from(age_ms / 1_000).unwrap_or(0)))
     }
 
