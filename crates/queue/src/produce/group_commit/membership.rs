@@ -5,8 +5,9 @@
 //! many steady rivals with the same interval that [`group_commit_pays`].
 //!
 //! A member leaves if it is no longer steady, if its commits are shared by too few producers, or if
-//! its leaders are late. It then has to be steady for four times as long before it joins again, up to
-//! a limit, so the choice doesn't flap. All times are taken from the producer's own clock.
+//! its leaders are late although the store is quick. It then has to be steady for four times as long
+//! before it joins again, up to a limit, so the choice doesn't flap. All times are taken from the
+//! producer's own clock.
 
 use std::collections::HashMap;
 use std::time::Duration;

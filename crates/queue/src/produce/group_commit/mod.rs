@@ -276,9 +276,12 @@ impl GroupCommit {
                 && self.has_announced
                 && membership.shares_commits()
             {
+                // If the longest wait lasts only a few PUTs, a leader is late because the store is
+                // slow. That is no reason to leave, since racing the group would take longer still.
+                let is_store_slow = self.patience() == self.longest_patience();
                 membership.committed(&SharedCommit {
                     producers,
-                    has_waited_in_vain,
+                    has_waited_in_vain: has_waited_in_vain && !is_store_slow,
                 });
             }
             return Ok(by);
@@ -397,11 +400,15 @@ impl GroupCommit {
 
     /// How long we wait for the leader.
     fn patience(&self) -> Duration {
-        let longest = self.interval * LEADER_TIMEOUT_INTERVALS;
+        let longest = self.longest_patience();
         match &self.membership {
             Some(membership) => membership.patience(self.put_time).min(longest),
             None => longest,
         }
+    }
+
+    fn longest_patience(&self) -> Duration {
+        self.interval * LEADER_TIMEOUT_INTERVALS
     }
 
     fn note_put_times(&mut self, files: &[StoredFile]) {

@@ -98,6 +98,25 @@ fn producers_join_in_every_burst_that_is_long_enough_to_pay() {
 }
 
 #[test]
+fn members_stay_while_the_store_is_overloaded() {
+    let slow_requests = r#"
+        after = 4
+        until = 16
+        probability = 0.3
+        action = "delay"
+        delay_ms = 400
+    "#;
+    let workload = Workload {
+        rule: Some(slow_requests),
+        ..Workload::on_s3(vec![Worker::steady(INTERVAL, 200); 16])
+    };
+
+    for worker in workload.run(0).workers {
+        assert_eq!(worker.switches.len(), 1, "{worker:?}");
+    }
+}
+
+#[test]
 fn a_member_does_not_wait_for_the_group_to_flush_or_close() {
     let mut workers = vec![Worker::steady(SECOND, 70); 4];
     workers[0].burst = 15 * SECOND;
@@ -105,6 +124,7 @@ fn a_member_does_not_wait_for_the_group_to_flush_or_close() {
     workers[0].runs_for = 60 * SECOND;
     let workload = Workload {
         model: None,
+        rule: None,
         workers,
     };
 

@@ -61,7 +61,11 @@ fn draw_workload(seed: u64) -> Workload {
         }
     }
     let model = random.random_bool(0.7).then_some("s3-standard");
-    Workload { model, workers }
+    Workload {
+        model,
+        rule: None,
+        workers,
+    }
 }
 
 #[test]

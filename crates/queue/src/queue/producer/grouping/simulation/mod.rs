@@ -25,6 +25,8 @@ const MESSAGES_PER_INTERVAL: u32 = 5;
 struct Workload {
     /// The store's model; `None` for a store that answers in a millisecond.
     model: Option<&'static str>,
+    /// A fault rule of the store.
+    rule: Option<&'static str>,
     workers: Vec<Worker>,
 }
 
@@ -83,6 +85,7 @@ impl Workload {
     fn on_s3(workers: Vec<Worker>) -> Self {
         Self {
             model: Some("s3-standard"),
+            rule: None,
             workers,
         }
     }
@@ -116,6 +119,9 @@ impl Workload {
             let mut store = S3::default();
             if let Some(model) = self.model {
                 store = store.model(model);
+            }
+            if let Some(rule) = self.rule {
+                store = store.rule(rule);
             }
             let server = store.start().await;
             let creator = open_queue(&server).await.producer().open().await.unwrap();
