@@ -43,10 +43,10 @@ const MAX_STRIKES_OF_GAP: f64 = 2.0;
 /// A gap of this many intervals ends a steady time at once.
 const IDLE_INTERVALS: f64 = 10.0;
 
-/// A commit that too few producers share raises a member's doubt by 1. A wait for a leader in vain
-/// raises it by 2, and recurs if the clocks differ. The doubt decays by this factor with each commit.
+/// A commit that too few producers share raises a member's doubt by 1. A late leader raises it
+/// by 2, and recurs if the clocks differ. The doubt decays by this factor with each commit.
 const DOUBT_DECAY: f64 = 0.8;
-/// This limit is passed by eight such commits in a row, or by three after a wait in vain.
+/// This limit is passed by eight such commits in a row, or by three after a late leader.
 const MAX_DOUBT: f64 = 4.0;
 
 /// A member waits for its leader for about this many of its own PUTs, and one more for each
@@ -116,7 +116,8 @@ pub(crate) enum Closed {
 pub(super) struct SharedCommit {
     /// The number of producers whose files the entry has.
     pub producers: usize,
-    pub has_waited_in_vain: bool,
+    /// Whether the member has waited for its leader in vain, although the store is quick.
+    pub is_leader_late: bool,
 }
 
 impl Pace {
@@ -242,7 +243,7 @@ impl Membership {
     pub(super) fn committed(&self, commit: &SharedCommit) {
         let state = &mut *self.state.lock();
         state.doubt *= DOUBT_DECAY;
-        if commit.has_waited_in_vain {
+        if commit.is_leader_late {
             state.doubt += 2.0;
         } else if group_commit_pays(commit.producers, self.interval) {
             state.group_size = commit.producers;

@@ -281,7 +281,7 @@ impl GroupCommit {
                 let is_store_slow = self.patience() == self.longest_patience();
                 membership.committed(&SharedCommit {
                     producers,
-                    has_waited_in_vain: has_waited_in_vain && !is_store_slow,
+                    is_leader_late: has_waited_in_vain && !is_store_slow,
                 });
             }
             return Ok(by);
