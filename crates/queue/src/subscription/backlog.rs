@@ -191,7 +191,7 @@ impl BacklogCounter {
     }
 
     /// When the oldest message of the last count was committed; `None` if there is no backlog.
-    /// While nothing is dispatched, only the first call sends requests.
+    /// The time of a message that wasn't dispatched is cached until the cursors move.
     pub(super) async fn oldest_commit_ms(
         &mut self,
         lake: &Lake,
