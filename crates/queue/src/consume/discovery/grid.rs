@@ -3,7 +3,7 @@
 //! A producer closes its batches at regular times, which form its *grid*. It commits each batch as
 //! soon as the batch is stored. The prediction uses medians, so that a late commit, an empty
 //! interval or another writer's commit doesn't move it. Producers without a common schedule have no
-//! grid. All times are nanoseconds of the producer's clock.
+//! grid. Times are nanoseconds of the producer's clock, unless they say when a commit was found.
 
 use std::collections::VecDeque;
 
@@ -17,11 +17,16 @@ const FEWEST_COMMITS: usize = 3;
 const ANCHORS: usize = 5;
 /// This many fast commits in a row show that the store has become faster.
 const FAST_IN_A_ROW: usize = 2;
+/// A grid's period is at most this multiple of the mean time between commits. A longer one is the
+/// difference between the clocks of several producers.
+const MAX_PERIOD_GAPS: f64 = 2.0;
 
 #[derive(Debug, Default)]
 pub(super) struct CommitGrid {
     /// The latest commits, the newest first.
     commits: VecDeque<CommitTiming>,
+    /// When each of them was found, on our own clock.
+    found_ns: VecDeque<f64>,
 }
 
 /// A prediction of when the next commit will be sent.
@@ -56,9 +61,11 @@ impl Sample {
 }
 
 impl CommitGrid {
-    pub(super) fn push(&mut self, sent: CommitTiming) {
+    pub(super) fn push(&mut self, sent: CommitTiming, found_ns: f64) {
         self.commits.truncate(COMMITS - 1);
         self.commits.push_front(sent);
+        self.found_ns.truncate(COMMITS - 1);
+        self.found_ns.push_front(found_ns);
     }
 
     pub(super) fn last(&self) -> Option<&CommitTiming> {
@@ -66,28 +73,26 @@ impl CommitGrid {
     }
 
     /// The mean time between two commits; `None` until there are enough commits to tell whether
-    /// they are regular.
+    /// they are regular. It is taken from our own clock, since the producers' clocks may differ.
     pub(super) fn mean_gap_ns(&self) -> Option<f64> {
         if self.commits.len() < FEWEST_COMMITS {
             return None;
         }
-        let last = self.commits.front()?;
-        let first = self.commits.back()?;
-        Some((last.at_ns - first.at_ns) / (self.commits.len() - 1) as f64)
+        let last_ns = self.found_ns.front()?;
+        let first_ns = self.found_ns.back()?;
+        Some((last_ns - first_ns) / (self.found_ns.len() - 1) as f64)
     }
 
     /// Predicts the next commit; `None` if the commits are irregular.
     pub(super) fn due(&self) -> Option<ExpectedCommit> {
-        if self.commits.len() < FEWEST_COMMITS {
-            return None;
-        }
+        let mean_gap_ns = self.mean_gap_ns()?;
 
         // Batches are regular if the gaps between them vary by less than a third of the median.
         let gaps = self.gaps_between_batches();
         let period_ns = gaps.median();
         let long_gap_ns = gaps.quantile(0.75);
         let interquartile_range_ns = long_gap_ns - gaps.quantile(0.25);
-        if interquartile_range_ns >= period_ns / 3.0 {
+        if interquartile_range_ns >= period_ns / 3.0 || period_ns > MAX_PERIOD_GAPS * mean_gap_ns {
             return None;
         }
 

@@ -67,8 +67,8 @@ pub(super) struct CommitPredictor {
     answer_ns: Option<f64>,
     /// Whether a GET missed although the awaited version was due.
     was_early: bool,
-    /// Whether any commit was found after a miss. Until then, the lag may be far too long, since no
-    /// GET has been too early.
+    /// Whether a commit was found after a miss since `lag` was first estimated. Until then, the lag
+    /// may be far too long, since no GET has been too early.
     is_measured: bool,
     /// When the last commit was found. Before the first commit, it is the time of the first miss.
     found_ns: Option<f64>,
@@ -121,15 +121,15 @@ impl CommitPredictor {
             return request.answered_ns;
         };
         self.found_ns = Some(now_ns);
-        self.is_measured |= was_missed;
         if let Some(last) = self.grid.last()
             && sent.at_ns < last.at_ns - self.expected_ns
         {
             // The producer's clock was set back, or another host commits.
-            self.grid = CommitGrid::default();
             self.lag = None;
+            self.is_measured = false;
         }
-        self.grid.push(sent);
+        self.is_measured |= was_missed;
+        self.grid.push(sent, now_ns);
 
         let seen_ns = request.at_ns as f64 - sent.at_ns;
         let due = self.grid.due().filter(|_| self.is_measured);

@@ -245,6 +245,21 @@ fn no_clock_of_a_producer_makes_an_irregular_commit_wait_for_long() {
 }
 
 #[test]
+fn producers_with_different_clocks_make_no_commit_wait_for_long() {
+    /// Ten producers take turns, and are replaced after 15 commits each.
+    fn clock_of_turn(ns: f64) -> f64 {
+        let turn = (ns / (10.0 * MS)) as u64;
+        let producer = turn % 10 + turn / 150 * 10;
+        let ahead_ns = SmallRng::seed_from_u64(producer).random_range(-5e9..5e9);
+        ns + ahead_ns
+    }
+
+    let late_ms = latest_ms(&follow(NEAR, 1e3, every(10.0), clock_of_turn));
+
+    assert!(late_ms <= WAIT_NS / MS, "{late_ms}");
+}
+
+#[test]
 fn after_rare_commits_none_waits_much_longer_than_the_expected_interval() {
     for gap_ms in [3e3, 20e3, 300e3] {
         let steady = every(1e3)
