@@ -90,7 +90,7 @@ impl SequenceTracker {
         self.has_forgotten |= is_stray;
 
         let mut holes = Vec::new();
-        for file in entry.adds.iter().filter_map(|add| add.origin) {
+        for file in entry.origins() {
             holes.extend(self.pass(file));
         }
 

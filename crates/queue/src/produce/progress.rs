@@ -74,11 +74,7 @@ pub(crate) struct EpochProgress {
 impl EpochProgress {
     /// The epoch's progress according to an entry; `None` if the entry adds no file of this epoch.
     pub(super) fn in_entry(by: ProducerEpoch, version: u64, entry: &Entry) -> Option<Self> {
-        let files = entry
-            .adds
-            .iter()
-            .filter_map(|add| add.origin)
-            .filter(|file| file.by == by);
+        let files = entry.origins().filter(|file| file.by == by);
         files
             .map(|file| Self {
                 messages: file.first_seq.saturating_add(file.rows),

@@ -329,7 +329,19 @@ impl Txn {
     }
 }
 
+/// The number of producers in an entry, in which the files of each are adjacent.
+pub(crate) fn count_producers(origins: impl Iterator<Item = Origin>) -> usize {
+    let mut producers: Vec<_> = origins.map(|origin| origin.by).collect();
+    producers.dedup();
+    producers.len()
+}
+
 impl Entry {
+    /// The origins of the files that producers of s3mq have added.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.adds.iter().filter_map(|add| add.origin)
+    }
+
     /// Whether s3mq wrote the entry for this table, and neither removed files nor changed the
     /// protocol or the metadata.
     pub(crate) fn is_plain_append_to(&self, table_id: Option<&str>) -> bool {

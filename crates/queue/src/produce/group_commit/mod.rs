@@ -46,7 +46,9 @@ use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
 use crate::log::data_files::restrict_stats;
-use crate::log::entry::{EndOfStream, Entry, Origin, ProducerEpoch, StoredFile, commit_of_group};
+use crate::log::entry::{
+    EndOfStream, Entry, Origin, ProducerEpoch, StoredFile, commit_of_group, count_producers,
+};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
 use crate::table::commit::{Committed, Committer};
@@ -629,8 +631,7 @@ impl Proposal for GroupCommit {
             }
         }
 
-        let origins = || entry.adds.iter().filter_map(|add| add.origin);
-        for origin in origins() {
+        for origin in entry.origins() {
             self.committed(origin);
         }
         let Some(progress) = EpochProgress::in_entry(self.by, version, entry) else {
@@ -642,7 +643,7 @@ impl Proposal for GroupCommit {
         };
         self.progress.push(progress);
         // In an entry, the files of the producer that committed it come first.
-        let leader = origins().next().map(|origin| origin.by);
+        let leader = entry.origins().next().map(|origin| origin.by);
         if leader != self.leader {
             tracing::debug!(version, ?leader, "following a new leader");
         }
@@ -650,7 +651,7 @@ impl Proposal for GroupCommit {
         self.committed_by_another = PeerCommit {
             version,
             commit_id: entry.commit_id.unwrap_or_default(),
-            producers: count_producers(origins()),
+            producers: count_producers(entry.origins()),
         };
         self.drop_committed()
     }
@@ -690,11 +691,4 @@ impl Proposal for GroupCommit {
         self.tip.version.store(next - 1, Relaxed);
         self.others.clear();
     }
-}
-
-/// The number of producers in an entry, in which the files of each are adjacent.
-fn count_producers(origins: impl Iterator<Item = Origin>) -> usize {
-    let mut producers: Vec<_> = origins.map(|origin| origin.by).collect();
-    producers.dedup();
-    producers.len()
 }
