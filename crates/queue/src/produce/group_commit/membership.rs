@@ -52,8 +52,8 @@ const MAX_DOUBT: f64 = 4.0;
 /// A member waits for its leader for about this many of its own PUTs, and one more for each
 /// producer of the group. The more they are, the more it would lose by racing them.
 const PUTS_OF_PATIENCE: u32 = 3;
-/// The least patience, which covers the jitter of a busy machine.
-pub(crate) const MIN_PATIENCE: Duration = Duration::from_millis(50);
+/// A member waits for at least this share of its interval, which its messages hardly notice.
+const MIN_PATIENCE_FRACTION: f64 = 0.05;
 
 /// Whether group commit is worthwhile for this many producers on one table.
 ///
@@ -231,7 +231,7 @@ impl Membership {
             state.steady_rivals.remove(&end.by);
         }
         if entry.group_interval_us == Some(self.interval.as_micros() as u64) {
-            for origin in entry.adds.iter().filter_map(|add| add.origin) {
+            for origin in entry.origins() {
                 state.steady_rivals.insert(origin.by, now);
             }
             state.steady_rivals.remove(&own);
@@ -260,7 +260,7 @@ impl Membership {
     pub(super) fn patience(&self, put_time: Duration) -> Duration {
         let group_size = u32::try_from(self.state.lock().group_size).unwrap_or(u32::MAX);
         let patience = put_time.saturating_mul(PUTS_OF_PATIENCE.saturating_add(group_size));
-        patience.max(MIN_PATIENCE).max(self.interval / 20)
+        patience.max(self.interval.mul_f64(MIN_PATIENCE_FRACTION))
     }
 
     fn intervals_in(&self, time: Duration) -> f64 {
