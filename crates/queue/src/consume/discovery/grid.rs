@@ -83,9 +83,23 @@ impl CommitGrid {
         Some((last_ns - first_ns) / (self.found_ns.len() - 1) as f64)
     }
 
+    /// The interval of the latest group commit; `None` if no remembered commit is one.
+    pub(super) fn group_interval_ns(&self) -> Option<f64> {
+        self.commits.iter().find_map(|sent| sent.group_interval_ns)
+    }
+
+    /// Whether a producer has lately committed on its own beside a group.
+    fn has_outsider(&self) -> bool {
+        let mut latest = self.commits.iter().take(ANCHORS);
+        self.group_interval_ns().is_some() && latest.any(|sent| sent.group_interval_ns.is_none())
+    }
+
     /// Predicts the next commit; `None` if the commits are irregular.
     pub(super) fn due(&self) -> Option<ExpectedCommit> {
         let mean_gap_ns = self.mean_gap_ns()?;
+        if self.has_outsider() {
+            return None;
+        }
 
         // Batches are regular if the gaps between them vary by less than a third of the median.
         let gaps = self.gaps_between_batches();

@@ -20,7 +20,7 @@ use self::poll::CommitTiming;
 use self::predictor::CommitPredictor;
 use self::prefetch::FilePrefetcher;
 use self::slow_poll::SlowPoll;
-use crate::log::entry::Entry;
+use crate::log::entry::{Entry, count_producers};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
 use s3mq_clock::{Anchor, Timer, monotonic_ns};
@@ -187,6 +187,8 @@ impl PollSchedule {
     /// retention.
     fn sent(&self, entry: &Entry) -> Option<CommitTiming> {
         let stamps = entry.adds.first()?.stamps.as_ref();
+        let is_shared = count_producers(entry.origins()) > 1;
+        let group_interval_us = entry.group_interval_us.filter(|_| is_shared);
         // Other writers have only Delta's timestamp.
         let sent_us = entry
             .commit_sent_us
@@ -197,6 +199,7 @@ impl PollSchedule {
             sealed_ns: monotonic(stamps.map_or(sent_us, |stamps| stamps.sealed_us)),
             at_ns: monotonic(sent_us),
             put_ns: put_us as f64 * 1e3,
+            group_interval_ns: group_interval_us.map(|us| us as f64 * 1e3),
         })
     }
 

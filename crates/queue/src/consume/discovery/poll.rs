@@ -63,4 +63,6 @@ pub(super) struct CommitTiming {
     pub at_ns: f64,
     /// How long the PUT of the first batch took.
     pub put_ns: f64,
+    /// The producers' commit interval, if several producers share the commit.
+    pub group_interval_ns: Option<f64>,
 }

@@ -75,6 +75,7 @@ mod tests {
                 sealed_ns: at_ns,
                 at_ns,
                 put_ns: (15 * MS) as f64,
+                group_interval_ns: None,
             });
             let request = RequestTimes {
                 at_ns,

@@ -29,6 +29,8 @@ const MOST_WAIT: f64 = 0.4;
 const WAIT_COMMITS: f64 = 2.0;
 /// After this many intervals without a commit, one GET is sent per interval.
 const IDLE_INTERVALS: f64 = 10.0;
+/// After this many of its intervals without a commit, a group is taken to have stopped.
+const GROUP_SILENT_INTERVALS: f64 = 2.0;
 /// How long a commit may keep its key locked, as a multiple of the usual GET latency.
 const LOCKED_ANSWERS: f64 = 4.0;
 /// A GET that takes this many times the usual response time has probably waited for a lock. This
@@ -117,9 +119,13 @@ impl CommitPredictor {
         // timed, more and more GETs would meet the lock.
         let has_slept = self.locks && request.took_ns() > SLEPT_ANSWERS * answer_ns;
         let was_missed = std::mem::take(&mut self.was_early);
-        let Some(sent) = sent else {
+        let Some(mut sent) = sent else {
             return request.answered_ns;
         };
+        if self.locks {
+            // A group gets no extra polls here, since they would meet the locks of its commits.
+            sent.group_interval_ns = None;
+        }
         self.found_ns = Some(now_ns);
         if let Some(last) = self.grid.last()
             && sent.at_ns < last.at_ns - self.expected_ns
@@ -135,7 +141,6 @@ impl CommitPredictor {
         let due = self.grid.due().filter(|_| self.is_measured);
         let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
         let steps = self.lag_steps(request, answer_ns, period_ns);
-        let wait_ns = self.longest_wait_ns(0.0);
         let lag = self
             .lag
             .get_or_insert_with(|| VisibilityLag::new(sent.put_ns));
@@ -166,6 +171,7 @@ impl CommitPredictor {
             if !has_age {
                 return now_ns as u64;
             }
+            let wait_ns = self.longest_wait_ns(0.0);
             return (request.at_ns as f64 - age_ns + wait_ns).max(now_ns) as u64;
         };
         let safe_ns = 2.0 * (spread_ns + answer_ns);
@@ -260,6 +266,13 @@ impl CommitPredictor {
     fn longest_wait_ns(&self, silent_ns: f64) -> f64 {
         if silent_ns > IDLE_INTERVALS * self.expected_ns {
             return self.expected_ns;
+        }
+        // A group makes few commits, but its messages mustn't wait longer for that reason.
+        if let Some(interval_ns) = self.grid.group_interval_ns()
+            && self.aim.is_none()
+            && silent_ns < GROUP_SILENT_INTERVALS * interval_ns
+        {
+            return LEAST_WAIT * interval_ns.min(self.expected_ns);
         }
         let Some(gap_ns) = self.grid.mean_gap_ns() else {
             return LEAST_WAIT * self.expected_ns;

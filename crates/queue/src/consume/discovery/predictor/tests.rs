@@ -86,6 +86,7 @@ fn follow(
             sealed_ns: clock(sealed_ns),
             at_ns: clock(sent_ns),
             put_ns,
+            group_interval_ns: None,
         };
         for gets in 1.. {
             let at_ns = now_ns;
@@ -325,6 +326,7 @@ fn a_backlog_is_read_without_pauses() {
                 sealed_ns: ms * MS + ahead_ns,
                 at_ns: ms * MS + ahead_ns,
                 put_ns: MS,
+                group_interval_ns: None,
             };
             for &(ms, _) in &commits[..followed] {
                 predictor.miss(at(ms * MS));
