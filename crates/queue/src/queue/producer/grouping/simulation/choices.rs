@@ -122,13 +122,8 @@ fn a_member_does_not_wait_for_the_group_to_flush_or_close() {
     workers[0].burst = 15 * SECOND;
     workers[0].flushes = true;
     workers[0].runs_for = 60 * SECOND;
-    let workload = Workload {
-        model: None,
-        rule: None,
-        workers,
-    };
 
-    let flusher = workload.run(0).workers.remove(0);
+    let flusher = Workload::on_quick_store(workers).run(0).workers.remove(0);
 
     assert_eq!(flusher.switches.len(), 1);
     assert_eq!(flusher.waits.len(), 4);

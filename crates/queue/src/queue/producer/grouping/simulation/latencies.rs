@@ -8,7 +8,8 @@ use rand::{Rng, SeedableRng};
 use s3mq_testkit::seeds;
 
 use super::{MILLISECOND, Worker, Workload};
-use crate::produce::group_commit::membership::MIN_PATIENCE;
+
+const MAX_SLOWDOWN: f64 = 1.1;
 
 #[test]
 fn the_default_is_soon_as_fast_as_group_commit() {
@@ -21,6 +22,37 @@ fn the_default_is_soon_as_fast_as_group_commit() {
     let turned_on = workload.with_group_commit(true).p99_from(start, 1);
 
     assert!(by_default <= turned_on.mul_f64(1.25), "{by_default:?}");
+}
+
+/// Returns the default's p99 as a multiple of the p99 without group commit.
+fn slowdown(workload: &Workload) -> f64 {
+    let by_default = workload.p99_from(Duration::ZERO, 2);
+    let without_group = workload.with_group_commit(false);
+    let turned_off = without_group.p99_from(Duration::ZERO, 2);
+    println!("{by_default:?} by default, {turned_off:?} without group commit");
+    by_default.div_duration_f64(turned_off)
+}
+
+#[test]
+fn a_group_beside_another_producer_slows_nobody_down() {
+    let mut workers = vec![Worker::steady(100 * MILLISECOND, 100); 5];
+    workers[0].interval = 300 * MILLISECOND;
+    for (turn, worker) in (0..).zip(&mut workers) {
+        worker.starts_at = turn * 20 * MILLISECOND;
+    }
+
+    assert!(slowdown(&Workload::on_quick_store(workers)) <= MAX_SLOWDOWN);
+}
+
+#[test]
+fn trying_a_group_costs_little_where_the_clocks_differ() {
+    let mut workers = vec![Worker::steady(100 * MILLISECOND, 100); 8];
+    for (turn, worker) in (0..).zip(&mut workers) {
+        worker.starts_at = turn * 12 * MILLISECOND;
+        worker.clock_ahead_ms = i64::from(turn) * 12;
+    }
+
+    assert!(slowdown(&Workload::on_quick_store(workers)) <= MAX_SLOWDOWN);
 }
 
 /// Draws up to three teams of workers. The workers of a team have the same habits.
@@ -75,14 +107,9 @@ fn seeds_find_no_workload_that_the_default_slows_down() {
     for seed in seeds(0..1).take(30) {
         let workload = draw_workload(seed);
 
-        let by_default = workload.p99_from(Duration::ZERO, 2);
-        let turned_off = workload
-            .with_group_commit(false)
-            .p99_from(Duration::ZERO, 2);
+        print!("seed {seed}: ");
+        let slowdown = slowdown(&workload);
 
-        // Only a wait for its leader shows a producer that their clocks differ.
-        let limit = turned_off.mul_f64(1.1).max(turned_off + MIN_PATIENCE);
-        println!("seed {seed}: {by_default:?} by default, {turned_off:?} without group commit");
-        assert!(by_default <= limit, "seed {seed}: {workload:?}");
+        assert!(slowdown <= MAX_SLOWDOWN, "seed {seed}: {workload:?}");
     }
 }

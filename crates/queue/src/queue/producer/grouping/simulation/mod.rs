@@ -90,6 +90,13 @@ impl Workload {
         }
     }
 
+    fn on_quick_store(workers: Vec<Worker>) -> Self {
+        Self {
+            model: None,
+            ..Self::on_s3(workers)
+        }
+    }
+
     /// The same workload, with this option for each producer.
     fn with_group_commit(&self, group_commit: bool) -> Self {
         let mut workload = self.clone();
