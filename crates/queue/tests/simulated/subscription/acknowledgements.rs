@@ -163,6 +163,11 @@ async fn the_backlog_is_as_old_as_its_oldest_unacknowledged_message() {
         tokio::time::sleep(5 * MINUTE).await;
         send(&queue, 1, 1).await;
         assert_eq!(oldest_minutes().await, Some(5), "after empty versions");
+
+        let mut subscription = open(&builder).await;
+        next(&mut subscription, 10).await.ack();
+        subscription.close().await.unwrap();
+        assert_eq!(oldest_minutes().await, Some(0), "after the position moved");
     }
 }
 
