@@ -24,9 +24,14 @@ const MAX_PERIOD_GAPS: f64 = 2.0;
 #[derive(Debug, Default)]
 pub(super) struct CommitGrid {
     /// The latest commits, the newest first.
-    commits: VecDeque<CommitTiming>,
-    /// When each of them was found, on our own clock.
-    found_ns: VecDeque<f64>,
+    commits: VecDeque<FoundCommit>,
+}
+
+#[derive(Debug)]
+struct FoundCommit {
+    sent: CommitTiming,
+    /// When the commit was found, on our own clock.
+    found_ns: f64,
 }
 
 /// A prediction of when the next commit will be sent.
@@ -63,13 +68,15 @@ impl Sample {
 impl CommitGrid {
     pub(super) fn push(&mut self, sent: CommitTiming, found_ns: f64) {
         self.commits.truncate(COMMITS - 1);
-        self.commits.push_front(sent);
-        self.found_ns.truncate(COMMITS - 1);
-        self.found_ns.push_front(found_ns);
+        self.commits.push_front(FoundCommit { sent, found_ns });
     }
 
     pub(super) fn last(&self) -> Option<&CommitTiming> {
-        self.commits.front()
+        self.timings().next()
+    }
+
+    fn timings(&self) -> impl Iterator<Item = &CommitTiming> {
+        self.commits.iter().map(|commit| &commit.sent)
     }
 
     /// The mean time between two commits; `None` until there are enough commits to tell whether
@@ -78,28 +85,14 @@ impl CommitGrid {
         if self.commits.len() < FEWEST_COMMITS {
             return None;
         }
-        let last_ns = self.found_ns.front()?;
-        let first_ns = self.found_ns.back()?;
-        Some((last_ns - first_ns) / (self.found_ns.len() - 1) as f64)
-    }
-
-    /// The interval of the latest group commit; `None` if no remembered commit is one.
-    pub(super) fn group_interval_ns(&self) -> Option<f64> {
-        self.commits.iter().find_map(|sent| sent.group_interval_ns)
-    }
-
-    /// Whether a producer has lately committed on its own beside a group.
-    fn has_outsider(&self) -> bool {
-        let mut latest = self.commits.iter().take(ANCHORS);
-        self.group_interval_ns().is_some() && latest.any(|sent| sent.group_interval_ns.is_none())
+        let last = self.commits.front()?;
+        let first = self.commits.back()?;
+        Some((last.found_ns - first.found_ns) / (self.commits.len() - 1) as f64)
     }
 
     /// Predicts the next commit; `None` if the commits are irregular.
     pub(super) fn due(&self) -> Option<ExpectedCommit> {
         let mean_gap_ns = self.mean_gap_ns()?;
-        if self.has_outsider() {
-            return None;
-        }
 
         // Batches are regular if the gaps between them vary by less than a third of the median.
         let gaps = self.gaps_between_batches();
@@ -123,13 +116,13 @@ impl CommitGrid {
 
     /// The times from sealing one batch to sealing the next.
     fn gaps_between_batches(&self) -> Sample {
-        let pairs = self.commits.iter().zip(self.commits.iter().skip(1));
+        let pairs = self.timings().zip(self.timings().skip(1));
         Sample::new(pairs.map(|(later, earlier)| later.sealed_ns - earlier.sealed_ns))
     }
 
     /// The times from sealing a batch to sending its commit.
     fn commit_delays(&self) -> Sample {
-        Sample::new(self.commits.iter().map(|sent| sent.at_ns - sent.sealed_ns))
+        Sample::new(self.timings().map(|sent| sent.at_ns - sent.sealed_ns))
     }
 
     /// Predicts the time from sealing the next batch to sending its commit.
@@ -137,7 +130,7 @@ impl CommitGrid {
     /// The median takes nine commits to follow a store that has become much faster, and each of
     /// them would be requested too late. The latest delays replace it meanwhile.
     fn next_delay_ns(&self, median_ns: f64) -> f64 {
-        let latest = self.commits.iter().take(FAST_IN_A_ROW);
+        let latest = self.timings().take(FAST_IN_A_ROW);
         let longest_ns = latest
             .map(|sent| sent.at_ns - sent.sealed_ns)
             .fold(0.0, f64::max);
@@ -152,7 +145,7 @@ impl CommitGrid {
     fn next_seal_ns(&self, period_ns: f64) -> Option<f64> {
         let last = self.last()?;
         // Each recent batch gives one prediction, a whole number of periods after its own time.
-        let predictions = self.commits.iter().take(ANCHORS).map(|sent| {
+        let predictions = self.timings().take(ANCHORS).map(|sent| {
             let periods_to_last = (last.sealed_ns - sent.sealed_ns) / period_ns;
             // Add one period, and a quarter more in case the last batch was sealed a little early.
             let periods_to_next = (periods_to_last + 1.25).floor();

@@ -11,6 +11,7 @@
 //! asks the store for that stream once, even if notifications are turned off.
 
 mod grid;
+mod group;
 mod poll;
 mod predictor;
 mod prefetch;

@@ -12,6 +12,7 @@
 //! hit moves the next GET a little earlier, and each miss moves it later.
 
 use super::grid::{CommitGrid, ExpectedCommit};
+use super::group::GroupActivity;
 use super::poll::{CommitTiming, MIN_PAUSE, RequestTimes};
 
 /// The longest delay that is added to a GET to make a hit more likely, as a fraction of the time
@@ -29,8 +30,6 @@ const MOST_WAIT: f64 = 0.4;
 const WAIT_COMMITS: f64 = 2.0;
 /// After this many intervals without a commit, one GET is sent per interval.
 const IDLE_INTERVALS: f64 = 10.0;
-/// After this many of its intervals without a commit, a group is taken to have stopped.
-const GROUP_SILENT_INTERVALS: f64 = 2.0;
 /// How long a commit may keep its key locked, as a multiple of the usual GET latency.
 const LOCKED_ANSWERS: f64 = 4.0;
 /// A GET that takes this many times the usual response time has probably waited for a lock. This
@@ -62,6 +61,7 @@ pub(super) struct CommitPredictor {
     /// Whether the store may lock keys.
     pub locks: bool,
     grid: CommitGrid,
+    group: GroupActivity,
     /// The estimated time from sending a commit until a GET finds it; `None` before the first
     /// commit.
     lag: Option<VisibilityLag>,
@@ -101,6 +101,7 @@ impl CommitPredictor {
             expected_ns: expected_ns.max(MIN_PAUSE.as_nanos() as f64),
             locks: false,
             grid: CommitGrid::default(),
+            group: GroupActivity::default(),
             lag: None,
             answer_ns: None,
             was_early: false,
@@ -119,13 +120,9 @@ impl CommitPredictor {
         // timed, more and more GETs would meet the lock.
         let has_slept = self.locks && request.took_ns() > SLEPT_ANSWERS * answer_ns;
         let was_missed = std::mem::take(&mut self.was_early);
-        let Some(mut sent) = sent else {
+        let Some(sent) = sent else {
             return request.answered_ns;
         };
-        if self.locks {
-            // A group gets no extra polls here, since they would meet the locks of its commits.
-            sent.group_interval_ns = None;
-        }
         self.found_ns = Some(now_ns);
         if let Some(last) = self.grid.last()
             && sent.at_ns < last.at_ns - self.expected_ns
@@ -136,9 +133,15 @@ impl CommitPredictor {
         }
         self.is_measured |= was_missed;
         self.grid.push(sent, now_ns);
+        // On a store that locks keys, the extra polls for a group would meet its commits' locks.
+        if !self.locks {
+            let max_interval_ns = IDLE_INTERVALS * self.expected_ns;
+            self.group.found(sent, now_ns, max_interval_ns);
+        }
 
         let seen_ns = request.at_ns as f64 - sent.at_ns;
-        let due = self.grid.due().filter(|_| self.is_measured);
+        let may_predict = self.is_measured && !self.group.has_outsider(now_ns);
+        let due = self.grid.due().filter(|_| may_predict);
         let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
         let steps = self.lag_steps(request, answer_ns, period_ns);
         let lag = self
@@ -171,7 +174,7 @@ impl CommitPredictor {
             if !has_age {
                 return now_ns as u64;
             }
-            let wait_ns = self.longest_wait_ns(0.0);
+            let wait_ns = self.longest_wait_ns(now_ns, 0.0);
             return (request.at_ns as f64 - age_ns + wait_ns).max(now_ns) as u64;
         };
         let safe_ns = 2.0 * (spread_ns + answer_ns);
@@ -255,7 +258,7 @@ impl CommitPredictor {
             MIN_PAUSE.as_nanos() as f64
         };
         let pause_ns = overdue_ns
-            .min(self.longest_wait_ns(silent_ns))
+            .min(self.longest_wait_ns(now_ns, silent_ns))
             .max(least_ns)
             .min(self.expected_ns);
         (now_ns + pause_ns) as u64
@@ -263,16 +266,18 @@ impl CommitPredictor {
 
     /// The longest pause between polls for an unpredictable commit, if no commit has come for
     /// `silent_ns`.
-    fn longest_wait_ns(&self, silent_ns: f64) -> f64 {
+    fn longest_wait_ns(&self, now_ns: f64, silent_ns: f64) -> f64 {
+        let usual_ns = self.usual_wait_ns(silent_ns);
+        match self.group.longest_wait_ns(now_ns) {
+            Some(group_ns) if self.aim.is_none() => usual_ns.min(group_ns),
+            _ => usual_ns,
+        }
+    }
+
+    /// That pause if no group commits.
+    fn usual_wait_ns(&self, silent_ns: f64) -> f64 {
         if silent_ns > IDLE_INTERVALS * self.expected_ns {
             return self.expected_ns;
-        }
-        // A group makes few commits, but its messages mustn't wait longer for that reason.
-        if let Some(interval_ns) = self.grid.group_interval_ns()
-            && self.aim.is_none()
-            && silent_ns < GROUP_SILENT_INTERVALS * interval_ns
-        {
-            return LEAST_WAIT * interval_ns.min(self.expected_ns);
         }
         let Some(gap_ns) = self.grid.mean_gap_ns() else {
             return LEAST_WAIT * self.expected_ns;

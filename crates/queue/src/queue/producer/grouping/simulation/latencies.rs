@@ -35,13 +35,15 @@ fn slowdown(workload: &Workload) -> f64 {
 
 #[test]
 fn a_group_beside_another_producer_slows_nobody_down() {
-    let mut workers = vec![Worker::steady(100 * MILLISECOND, 100); 5];
-    workers[0].interval = 300 * MILLISECOND;
-    for (turn, worker) in (0..).zip(&mut workers) {
-        worker.starts_at = turn * 20 * MILLISECOND;
-    }
+    for own_interval in [20 * MILLISECOND, 300 * MILLISECOND] {
+        let mut workers = vec![Worker::steady(100 * MILLISECOND, 100); 5];
+        workers[0].interval = own_interval;
+        for (turn, worker) in (0..).zip(&mut workers) {
+            worker.starts_at = turn * 20 * MILLISECOND;
+        }
 
-    assert!(slowdown(&Workload::on_quick_store(workers)) <= MAX_SLOWDOWN);
+        assert!(slowdown(&Workload::on_quick_store(workers)) <= MAX_SLOWDOWN);
+    }
 }
 
 #[test]
