@@ -211,8 +211,8 @@ impl fmt::Display for CommitInterval {
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct GroupCommitArgs {
     /// Share commits with the table's other producers: once an interval, one of them commits
-    /// everyone's data files [default: in a bench and in `send`, true with 4 or more producers on a
-    /// table, or with 2 or 3 whose commits would be less than 100 ms apart]
+    /// everyone's data files [default: true while at least four producers send steadily at the same
+    /// interval, or two or three that would make more than ten commits a second together]
     #[arg(
         long,
         value_name = "BOOL",
