@@ -1,8 +1,8 @@
 //! The producer of single messages. It commits messages in the order in which it accepted them, and
 //! resolves each [`Confirmation`] once.
 //!
-//! Callers share one [`Batcher`] behind a lock, and add to its open batch. The producer's `task`
-//! closes that batch when the [`Cadence`] says so, and appends it. While the task waits for the
+//! Callers share one `Batcher` behind a lock, and add to its open batch. The producer's `task`
+//! closes that batch when the `Cadence` says so, and appends it. While the task waits for the
 //! store, the next batch fills. Once that batch is full, backpressure makes callers wait in line.
 //! The bench's pacer uses a separate batcher, and hands over closed batches (`paced`).
 //!
@@ -16,49 +16,39 @@
 //! Encoding, uploading and committing are left to `produce`.
 
 mod added_columns;
+mod admission;
 mod batches;
 mod confirmation;
 mod grouping;
 mod paced;
 mod rows;
+mod state;
 mod task;
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
-use s3mq_clock::{Anchor, monotonic_ns};
+use parking_lot::Mutex;
+use s3mq_clock::Anchor;
 use s3mq_rows::{RowBuilder, Schema};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::{Notify, OwnedMutexGuard, SetOnce};
-use tokio::task::{coop, yield_now};
+use tokio::sync::{Notify, SetOnce};
 
 use self::added_columns::AddedColumns;
-use self::batches::{Batches, Outcome};
+use self::admission::Size;
 pub use self::confirmation::Confirmation;
-use self::grouping::Grouping;
 use self::paced::EpochReport;
 pub use self::paced::PacedProducer;
+use self::state::State;
 pub(super) use self::task::Epochs;
 use super::prometheus::{Registration, Registry};
 use super::{Error, ErrorKind, ProducerMetrics};
 use crate::data::batch::Batch;
 use crate::data::rows::leaves;
 use crate::log::lake::Lake;
-use crate::produce::batcher::Batcher;
-use crate::produce::cadence::Cadence;
-use crate::produce::group_commit::membership::Closed;
 use crate::produce::patience::CloseDeadline;
 use crate::retention::RetentionTask;
-use crate::storage::Freezes;
-
-/// One call of [`QueueProducer::send_some`] takes at most `1 / PARTS` of the maximum batch size.
-/// With such small parts, a batch is nearly full before it has to be closed.
-const PARTS: usize = 16;
-
-/// On a runtime with one thread, a sender yields this often, so that the producer can commit.
-const YIELD_INTERVAL_NS: u64 = 1_000_000;
 
 /// Sends messages, and commits them in the order in which it accepted them. Several tasks may share
 /// one producer.
@@ -135,42 +125,6 @@ struct Shared {
     /// How the task ended.
     outcome: SetOnce<Result<(), Error>>,
     epoch: EpochReport,
-}
-
-/// The producer's mutable state, which a single lock protects.
-#[derive(Debug)]
-struct State {
-    batcher: Batcher,
-    /// `None` unless the producer chooses by itself whether to use group commit.
-    grouping: Option<Grouping>,
-    /// The outcome of the open batch, which its messages' confirmations await.
-    outcome: Outcome,
-    /// When the open batch got its first message, on the clock of `running_time`.
-    opened_at: Duration,
-    /// The guard of `Shared::turns` that the first waiting caller holds. While that guard exists,
-    /// no other caller may add messages. The reference is weak, so that a cancelled call blocks
-    /// nobody.
-    waiting: Weak<OwnedMutexGuard<()>>,
-    /// Whether the batch is full or flushed, and doesn't wait for the end of its interval.
-    is_urgent: bool,
-    /// Whether the producer has stopped accepting messages.
-    is_closed: bool,
-    closed: Batches,
-    /// How many failed messages a flush has reported.
-    reported: u64,
-    /// How many messages were pending when the producer failed.
-    abandoned: u64,
-    /// Detects when the process was frozen, from long gaps between clock readings. This works only
-    /// with a `message_timeout`, since the clock isn't read regularly otherwise.
-    freezes: Freezes,
-}
-
-/// The size of the messages of one call.
-#[derive(Clone, Copy, Debug, Default)]
-struct Size {
-    count: usize,
-    bytes: usize,
-    key_bytes: usize,
 }
 
 /// Estimates the memory of a row whose values are all null.
@@ -359,59 +313,6 @@ impl QueueProducer {
         self.admit(size, push).await
     }
 
-    /// Waits for room in the open batch, and calls `push` to add the messages. If `push` fails, it
-    /// must leave the batch unchanged.
-    async fn admit(
-        &self,
-        size: Size,
-        push: impl FnOnce(&mut Batch) -> Result<(), Error>,
-    ) -> Result<Confirmation, Error> {
-        let shared = &self.shared;
-        check_size(size.bytes + size.key_bytes)?;
-        shared.cooperate().await;
-        if let Some(mut state) = shared.lock_with_room(size) {
-            return state.add(size, push);
-        }
-        // Boxed, so that the future of each call is small and cheap to move.
-        Box::pin(self.admit_in_turn(size, push)).await
-    }
-
-    /// The slow path of `admit`, which queues behind the other senders that wait for room.
-    async fn admit_in_turn(
-        &self,
-        size: Size,
-        push: impl FnOnce(&mut Batch) -> Result<(), Error>,
-    ) -> Result<Confirmation, Error> {
-        let shared = &self.shared;
-        let mut turn = None;
-        loop {
-            // Create the future before checking for room, so that no notification in between is
-            // missed.
-            let has_room = shared.has_room.notified();
-            {
-                let mut state = shared.state.lock();
-                if state.is_closed {
-                    break;
-                }
-                let is_first = turn.is_some() || !state.has_waiting_callers();
-                if is_first {
-                    if shared.has_room_for(&mut state, size) {
-                        return state.add(size, push);
-                    }
-                    state.is_urgent = true;
-                    state.waiting = turn.as_ref().map(Arc::downgrade).unwrap_or_default();
-                    shared.changed.notify_one();
-                }
-            }
-            match turn {
-                None => turn = Some(Arc::new(shared.turns.clone().lock_owned().await)),
-                Some(_) => has_room.await,
-            }
-        }
-        drop(turn);
-        Err(self.failed().await)
-    }
-
     /// Like [`send_all`](Self::send_all), but takes only the first messages, up to a fraction of a
     /// batch's size. Returns how many it took, which is at least one unless there are none. Call it
     /// until no message is left. That keeps batches within their size limit, and so bounds the
@@ -548,142 +449,6 @@ impl Drop for QueueProducer {
     }
 }
 
-impl State {
-    /// Creates the state of a producer that has just opened its table.
-    fn new(rules: &Rules, epochs: &Epochs) -> Self {
-        let now_ns = monotonic_ns();
-        let interval_ns = rules.interval.as_nanos() as u64;
-        // With group commit, all producers align their commit intervals, so this producer starts
-        // partway through an interval.
-        let passed_ns = if rules.is_in_group {
-            Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns)
-        } else {
-            0
-        };
-        let cadence = Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns);
-        let batch = Batch::new(rules.schema.as_ref());
-        Self {
-            batcher: Batcher::new(batch, cadence, rules.max_batch_bytes),
-            grouping: epochs.options.membership.clone().map(Grouping::new),
-            outcome: Outcome::default(),
-            opened_at: Duration::ZERO,
-            waiting: Weak::new(),
-            is_urgent: false,
-            is_closed: false,
-            closed: Batches::new(epochs.tip.version),
-            reported: 0,
-            abandoned: 0,
-            freezes: Freezes::default(),
-        }
-    }
-
-    /// Whether callers wait for room.
-    #[inline]
-    fn has_waiting_callers(&self) -> bool {
-        self.waiting.strong_count() > 0
-    }
-
-    /// Calls `push` to add messages of this size to the open batch, and returns their confirmation.
-    #[inline]
-    fn add(
-        &mut self,
-        size: Size,
-        push: impl FnOnce(&mut Batch) -> Result<(), Error>,
-    ) -> Result<Confirmation, Error> {
-        push(&mut self.batcher.batch)?;
-        self.batcher.key_bytes += size.key_bytes;
-        Ok(Confirmation::new(self.last_outcome()))
-    }
-
-    /// The outcome of the last pending message, or a success if none is pending.
-    #[inline]
-    fn last_outcome(&self) -> Outcome {
-        if self.batcher.batch.is_empty() {
-            self.closed.last_outcome()
-        } else {
-            self.outcome.clone()
-        }
-    }
-
-    /// Whether the open batch should be closed now. `is_held_up` signals backpressure: an earlier
-    /// batch hasn't got far enough through the pipeline.
-    fn is_due(&mut self, is_held_up: bool) -> bool {
-        if self.batcher.batch.is_empty() {
-            return false;
-        }
-        if self.is_urgent || self.is_closed {
-            return true;
-        }
-        let now_ns = monotonic_ns();
-        if let Some(grouping) = &self.grouping
-            && is_held_up
-            && now_ns >= self.batcher.cadence.boundary_ns()
-        {
-            grouping.membership.batch_held_up();
-        }
-        self.batcher.is_due(now_ns, is_held_up)
-    }
-
-    /// Keeps the pending messages from waiting for the leader of a group that the producer has
-    /// joined by itself.
-    fn hurry(&mut self) {
-        let last = self.last_outcome();
-        if let Some(grouping) = &mut self.grouping {
-            grouping.hurry(last);
-        }
-    }
-
-    fn close_batch(&mut self) {
-        if let Some(grouping) = &mut self.grouping {
-            let closed = if self.is_urgent || self.is_closed {
-                Closed::Early
-            } else {
-                Closed::OnTime
-            };
-            grouping.closing(&mut self.batcher, closed, &self.outcome);
-        }
-        self.is_urgent = false;
-        let batch = self.batcher.close();
-        let now = self.running_time();
-        let outcome = std::mem::take(&mut self.outcome);
-        self.closed.push(batch, outcome, now);
-    }
-
-    /// The time on a clock that stands still while the process is frozen.
-    fn running_time(&mut self) -> Duration {
-        self.freezes.running_time(monotonic_ns())
-    }
-
-    /// Whether there is no message to commit, and none will come.
-    fn is_done(&self) -> bool {
-        self.is_closed && self.counts().pending == 0
-    }
-
-    fn counts(&self) -> MessageCounts {
-        let Batches {
-            committed, failed, ..
-        } = self.closed;
-        let pending = self.closed.pending() + self.batcher.batch.len() as u64;
-        MessageCounts {
-            sent: committed + pending + failed,
-            committed,
-            pending,
-            failed,
-        }
-    }
-
-    /// Fails if more than `reported` messages have failed.
-    fn failures_after(&self, reported: u64) -> Result<(), Error> {
-        let unreported = self.closed.failed.saturating_sub(reported);
-        if unreported > 0
-            && let Some(error) = &self.closed.last_error
-        {
-            return Err(error.clone().for_messages(unreported));
-        }
-        Ok(())
-    }
-}
-
 impl Shared {
     fn metrics(&self) -> ProducerMetrics {
         let state = self.state.lock();
@@ -694,81 +459,6 @@ impl Shared {
         };
         drop(state);
         ProducerMetrics::new(&counts, group_commit, self.rules.lake.store())
-    }
-
-    /// How many of the first messages fit into `1 / PARTS` of a batch. The first message is
-    /// included whatever its size.
-    fn count_for_part<'a>(
-        &self,
-        messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])>,
-    ) -> usize {
-        let max_bytes = self.rules.max_batch_bytes / PARTS;
-        let mut count = 0;
-        let mut bytes = 0;
-        for (key, data) in messages.take(Cadence::MAX_BATCH_MESSAGES / PARTS) {
-            bytes += data.len() + self.row_bytes + key.map_or(0, str::len);
-            if bytes > max_bytes {
-                return count.max(1);
-            }
-            count += 1;
-        }
-        count
-    }
-
-    /// The fast path for one message of bytes, which avoids the futures of `send_all`. Returns
-    /// `None` if the caller must use `send_all`, which can wait, parse rows and report errors.
-    #[inline]
-    fn try_add(&self, key: Option<&str>, data: &[u8]) -> Option<Confirmation> {
-        if self.rules.schema.is_some() || (key.is_some() && !self.rules.has_keys) {
-            return None;
-        }
-        let size = Size {
-            count: 1,
-            bytes: data.len(),
-            key_bytes: key.map_or(0, str::len),
-        };
-        check_size(size.bytes + size.key_bytes).ok()?;
-        let push = |batch: &mut Batch| {
-            batch.push_keyed(key, data);
-            Ok(())
-        };
-        self.lock_with_room(size)?.add(size, push).ok()
-    }
-
-    /// Returns the locked state if messages of this size may be added at once.
-    #[inline]
-    fn lock_with_room(&self, size: Size) -> Option<MutexGuard<'_, State>> {
-        let mut state = self.state.lock();
-        if state.is_closed || state.has_waiting_callers() {
-            return None;
-        }
-        self.has_room_for(&mut state, size).then_some(state)
-    }
-
-    /// Whether the open batch has room for messages of this size. An empty batch accepts any size.
-    /// In that case, this call also starts the batch's commit interval.
-    #[inline]
-    fn has_room_for(&self, state: &mut State, size: Size) -> bool {
-        if state.batcher.batch.is_empty() {
-            state.batcher.cadence.start_interval(monotonic_ns());
-            state.opened_at = state.running_time();
-            self.changed.notify_one();
-            return true;
-        }
-        state.batcher.fits(size.count, size.bytes, size.key_bytes)
-    }
-
-    /// Yields now and then, so that a busy sender doesn't starve the producer's tasks.
-    async fn cooperate(&self) {
-        coop::consume_budget().await;
-        // Tokio's cooperative budget counts calls, however long the sender computes between them.
-        // So on a single-threaded runtime, also yield every `YIELD_INTERVAL_NS`.
-        if let Some(yield_at_ns) = &self.yield_at_ns
-            && monotonic_ns() >= yield_at_ns.load(Relaxed)
-        {
-            yield_now().await;
-            yield_at_ns.store(monotonic_ns() + YIELD_INTERVAL_NS, Relaxed);
-        }
     }
 
     /// Stops accepting messages. Returns whether the producer was closed already.

@@ -1,4 +1,4 @@
-//! A producer whose [`Batcher`](super::Batcher) runs on the caller's thread.
+//! A producer whose [`Batcher`](crate::produce::batcher::Batcher) runs on the caller's thread.
 //!
 //! The bench's pacer hands messages over once a millisecond, and closes its batches itself. If the
 //! producer's task closed them, the messages that became due in the last millisecond of an interval
@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, SetOnce, watch};
 
-use super::{Epochs, Outcome, QueueProducer, Rules};
+use super::batches::Outcome;
+use super::{Epochs, QueueProducer, Rules};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::log::entry::ProducerEpoch;

@@ -3,7 +3,8 @@
 use arrow_array::RecordBatch;
 use s3mq_rows::{RowBuilder, RowError, Schema, Value};
 
-use super::{Confirmation, Error, PARTS, QueueProducer, Size};
+use super::admission::{PARTS, Size};
+use super::{Confirmation, Error, QueueProducer};
 use crate::data::batch::Batch;
 use crate::data::rows::count_within;
 use crate::produce::cadence::Cadence;
