@@ -117,13 +117,13 @@ def high_usd(result: dict) -> float:
 
 
 def shown_verdicts(result: dict) -> set[str]:
-    """What an answer may call a stored verdict. A run that fell behind is undecided on a busy machine."""
+    """What an answer may call a stored verdict. A busy machine excuses a run that fell behind."""
     outcome = result["verdict"]["outcome"]
     if outcome == "lossy":
         return {"lossy"}
     if outcome == "sustained":
-        return {"undecided" if result["tentative"] else "sustained"}
-    return {"not sustained", "undecided"}
+        return {"undecided (too short)" if result["tentative"] else "sustained"}
+    return {"undecided (too short)" if result["tentative"] else "not sustained", "undecided (slow machine)"}
 
 
 def sum_of_cost(result):
@@ -206,7 +206,7 @@ def report(compared, binary, directory):
     head, *rest = tables["Answer"]
     for document, cells in zip(found.values(), rest, strict=True):
         result, row = document["result"], dict(zip(head, cells))
-        said = row["verdict"].split(" (")[0]
+        said = row["verdict"]
         compared.same(f"verdict {said} fits {result['verdict']}", said in shown_verdicts(result), True)
         for name in ("p50", "p99") if result["verdict"]["outcome"] != "collapsed" else ():
             compared.close(name, milliseconds(row[name]), result["consumer"]["latency"][f"{name}_us"] / 1e3, 0.005, 0.51)
