@@ -11,6 +11,12 @@ use super::{MILLISECOND, Worker, Workload};
 
 const MAX_SLOWDOWN: f64 = 1.1;
 
+/// The messages behind a p99 of a fixed workload.
+const SMALL_SAMPLE: usize = 5_000;
+/// The messages behind a p99 of a generated workload. A search through many workloads would
+/// otherwise find one in which the default was merely unlucky.
+const LARGE_SAMPLE: usize = 15_000;
+
 #[test]
 fn the_default_is_soon_as_fast_as_group_commit() {
     let interval = 100 * MILLISECOND;
@@ -18,17 +24,19 @@ fn the_default_is_soon_as_fast_as_group_commit() {
     // Opening a producer takes about five intervals.
     let start = 15 * interval;
 
-    let by_default = workload.p99_from(start, 1);
-    let turned_on = workload.with_group_commit(true).p99_from(start, 1);
+    let by_default = workload.p99_from(start, SMALL_SAMPLE);
+    let turned_on = workload
+        .with_group_commit(true)
+        .p99_from(start, SMALL_SAMPLE);
 
     assert!(by_default <= turned_on.mul_f64(1.25), "{by_default:?}");
 }
 
 /// Returns the default's p99 as a multiple of the p99 without group commit.
-fn slowdown(workload: &Workload) -> f64 {
-    let by_default = workload.p99_from(Duration::ZERO, 2);
+fn slowdown(workload: &Workload, min_messages: usize) -> f64 {
+    let by_default = workload.p99_from(Duration::ZERO, min_messages);
     let without_group = workload.with_group_commit(false);
-    let turned_off = without_group.p99_from(Duration::ZERO, 2);
+    let turned_off = without_group.p99_from(Duration::ZERO, min_messages);
     println!("{by_default:?} by default, {turned_off:?} without group commit");
     by_default.div_duration_f64(turned_off)
 }
@@ -41,8 +49,9 @@ fn a_group_beside_another_producer_slows_nobody_down() {
         for (turn, worker) in (0..).zip(&mut workers) {
             worker.starts_at = turn * 20 * MILLISECOND;
         }
+        let workload = Workload::on_quick_store(workers);
 
-        assert!(slowdown(&Workload::on_quick_store(workers)) <= MAX_SLOWDOWN);
+        assert!(slowdown(&workload, SMALL_SAMPLE) <= MAX_SLOWDOWN);
     }
 }
 
@@ -53,8 +62,9 @@ fn trying_a_group_costs_little_where_the_clocks_differ() {
         worker.starts_at = turn * 12 * MILLISECOND;
         worker.clock_ahead_ms = i64::from(turn) * 12;
     }
+    let workload = Workload::on_quick_store(workers);
 
-    assert!(slowdown(&Workload::on_quick_store(workers)) <= MAX_SLOWDOWN);
+    assert!(slowdown(&workload, SMALL_SAMPLE) <= MAX_SLOWDOWN);
 }
 
 /// Draws up to three teams of workers. The workers of a team have the same habits.
@@ -105,12 +115,12 @@ fn draw_workload(seed: u64) -> Workload {
 #[test]
 #[ignore = "slow"]
 fn seeds_find_no_workload_that_the_default_slows_down() {
-    // A seed takes about ten seconds.
+    // A seed takes about half a minute.
     for seed in seeds(0..1).take(30) {
         let workload = draw_workload(seed);
 
         print!("seed {seed}: ");
-        let slowdown = slowdown(&workload);
+        let slowdown = slowdown(&workload, LARGE_SAMPLE);
 
         assert!(slowdown <= MAX_SLOWDOWN, "seed {seed}: {workload:?}");
     }

@@ -106,16 +106,18 @@ impl Workload {
         workload
     }
 
-    /// The p99 of the messages that are sent from `start` on. It is that of several runs together,
-    /// since a few slow requests decide that of one run.
-    fn p99_from(&self, start: Duration, runs: u64) -> Duration {
+    /// The p99 of the messages that are sent from `start` on. The workload is repeated until there
+    /// are `min_messages` of them, since a few slow requests decide the p99 of a small sample.
+    fn p99_from(&self, start: Duration, min_messages: usize) -> Duration {
         let mut latencies = Vec::new();
-        for seed in 0..runs {
+        let mut seed = 0;
+        while latencies.len() < min_messages {
             for delivery in self.run(seed).deliveries {
                 if delivery.sent_at >= start {
                     latencies.push(delivery.latency);
                 }
             }
+            seed += 1;
         }
         latencies.sort_unstable();
         latencies[latencies.len() * 99 / 100]
