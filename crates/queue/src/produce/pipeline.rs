@@ -259,7 +259,7 @@ impl Pipeline {
         let membership = self.options.membership.as_deref();
         let mut naming = FileNaming::Predictable;
         if let Some(tip) = &self.announced_after
-            && membership.is_none_or(Membership::shares_commits)
+            && membership.is_none_or(Membership::announces_files)
         {
             naming = FileNaming::Announced(tip.get());
             self.announced_until = first_seq + batch.len() as u64;

@@ -80,18 +80,14 @@ impl FileGatherer {
     }
 
     /// Waits up to `longest_wait` for the files that other producers closed at the same time as
-    /// `own`. Returns all files whose keys name the first of `versions` or a later version, sorted
-    /// by producer and sequence number.
+    /// `own`. Keeps all files whose keys name the first of `versions` or a later version.
     pub(super) async fn gather(
         &mut self,
         own: &StoredFile,
         versions: RangeInclusive<u64>,
         longest_wait: Duration,
-    ) -> Result<impl Iterator<Item = &StoredFile> + use<'_>, CoreError> {
-        if self.is_stale() {
-            self.stop_listening();
-        }
-        self.gathered_ns = boottime_ns();
+    ) -> Result<(), CoreError> {
+        self.begin();
         if self.events.is_none() {
             let directory = self.lake.prefix().child(DIRECTORY);
             self.events = Some(self.lake.store().listen(&directory));
@@ -112,10 +108,38 @@ impl FileGatherer {
                 .await?;
         }
         self.peers.end_round();
+        self.forget_before(*versions.start());
+        Ok(())
+    }
 
+    /// Like [`Self::gather`], but takes only the files that one LIST finds.
+    pub(super) async fn gather_stored(
+        &mut self,
+        versions: RangeInclusive<u64>,
+    ) -> Result<(), CoreError> {
+        self.begin();
+        self.list(&versions).await?;
+        self.forget_before(*versions.start());
+        Ok(())
+    }
+
+    /// The gathered files, sorted by producer and sequence number.
+    pub(super) fn files(&self) -> impl Iterator<Item = &StoredFile> {
+        self.files.values().map(|gathered| &gathered.file)
+    }
+
+    /// Begins to gather, without the files of a round that is too long ago.
+    fn begin(&mut self) {
+        if self.is_stale() {
+            self.stop_listening();
+        }
+        self.gathered_ns = boottime_ns();
+    }
+
+    /// Forgets the files whose keys name an earlier version than this.
+    fn forget_before(&mut self, version: u64) {
         self.files
-            .retain(|_, gathered| gathered.after_version >= *versions.start());
-        Ok(self.files.values().map(|gathered| &gathered.file))
+            .retain(|_, gathered| gathered.after_version >= version);
     }
 
     /// Notes that the commit with `own` has succeeded. `has_gaps` says that files were left out

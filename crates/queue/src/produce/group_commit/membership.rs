@@ -83,6 +83,8 @@ pub(crate) struct Membership {
 #[derive(Debug)]
 struct State {
     is_member: bool,
+    /// Whether the producer is closed, and commits its last files.
+    is_closing: bool,
     /// `None` before the first batch.
     pace: Option<Pace>,
     /// For how many intervals the producer has to be steady before it joins.
@@ -134,6 +136,7 @@ impl Membership {
     pub(crate) fn new(interval: Duration, anchor: Anchor) -> Self {
         let state = State {
             is_member: false,
+            is_closing: false,
             pace: None,
             required_intervals: STEADY_INTERVALS,
             has_rivals: false,
@@ -161,6 +164,23 @@ impl Membership {
     /// Whether the producer's files should now be left to a leader.
     pub(crate) fn shares_commits(&self) -> bool {
         self.is_member() && !*self.is_hurried.borrow()
+    }
+
+    /// Whether the producer is a member that commits its last files. It waits for nobody, but it
+    /// takes the others' stored files along. The members of a group are often closed together, and
+    /// would otherwise race for a version each.
+    pub(super) fn is_closing_member(&self) -> bool {
+        let state = self.state.lock();
+        state.is_member && state.is_closing
+    }
+
+    /// Whether other producers may commit the producer's next file.
+    pub(crate) fn announces_files(&self) -> bool {
+        self.shares_commits() || self.is_closing_member()
+    }
+
+    pub(crate) fn set_closing(&self) {
+        self.state.lock().is_closing = true;
     }
 
     pub(crate) fn set_hurried(&self, is_hurried: bool) {

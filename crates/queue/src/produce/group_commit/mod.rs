@@ -28,6 +28,7 @@ mod tests;
 
 use std::collections::{HashMap, VecDeque};
 use std::future::pending;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -328,6 +329,12 @@ impl GroupCommit {
                 () = hurried => {}
             }
         }
+        if self.is_closing_member() {
+            self.gatherer
+                .gather_stored(self.gathered_versions())
+                .await?;
+            self.take_gathered().await;
+        }
 
         self.commit_id = random::id();
         self.commit_sent_us = self.anchor.now_us();
@@ -389,6 +396,11 @@ impl GroupCommit {
     fn shares_commits(&self) -> bool {
         let membership = self.membership.as_deref();
         membership.is_none_or(Membership::shares_commits)
+    }
+
+    fn is_closing_member(&self) -> bool {
+        let membership = self.membership.as_deref();
+        membership.is_some_and(Membership::is_closing_member)
     }
 
     /// Completes once our files must no longer wait for other producers.
@@ -465,20 +477,33 @@ impl GroupCommit {
         longest_wait: Duration,
     ) -> Result<(), CoreError> {
         self.hints = None;
+        let versions = self.gathered_versions();
+        self.gatherer.gather(own, versions, longest_wait).await?;
+        self.take_gathered().await;
+        Ok(())
+    }
+
+    /// The versions after which the files that we may commit were announced.
+    fn gathered_versions(&self) -> RangeInclusive<u64> {
         let tip = self.tip.get().version;
-        let versions = tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip;
+        tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip
+    }
+
+    /// Sets `others` to the gathered files that aren't committed.
+    async fn take_gathered(&mut self) {
         let is_new = |origin: Origin| match self.next_seqs.get(&origin.by) {
             Some(&next_seq) => origin.first_seq >= next_seq,
             None => true,
         };
-        let gathered = self.gatherer.gather(own, versions, longest_wait).await?;
-        self.others
-            .extend(gathered.filter(|file| is_new(file.origin)).cloned());
+        let gathered = self.gatherer.files();
+        self.others = gathered
+            .filter(|file| is_new(file.origin))
+            .cloned()
+            .collect();
         // Only files of rows have statistics.
-        if own.stats.is_some() {
+        if self.own.iter().any(|file| file.stats.is_some()) {
             statistics::fetch(&self.lake, &mut self.others).await;
         }
-        Ok(())
     }
 
     /// The age of our oldest uncommitted file, in microseconds; 0 if there is none.

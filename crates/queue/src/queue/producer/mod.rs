@@ -463,10 +463,7 @@ impl Shared {
 
     /// Stops accepting messages. Returns whether the producer was closed already.
     fn close(&self) -> bool {
-        let mut state = self.state.lock();
-        let was_closed = std::mem::replace(&mut state.is_closed, true);
-        state.hurry();
-        drop(state);
+        let was_closed = self.state.lock().close();
         self.changed.notify_one();
         was_closed
     }

@@ -129,6 +129,15 @@ impl State {
         }
     }
 
+    /// Stops accepting messages. Returns whether the producer was closed already.
+    pub(super) fn close(&mut self) -> bool {
+        if let Some(grouping) = &self.grouping {
+            grouping.membership.set_closing();
+        }
+        self.hurry();
+        std::mem::replace(&mut self.is_closed, true)
+    }
+
     pub(super) fn close_batch(&mut self) {
         if let Some(grouping) = &mut self.grouping {
             let closed = if self.is_urgent || self.is_closed {

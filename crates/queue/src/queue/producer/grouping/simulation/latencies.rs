@@ -32,6 +32,23 @@ fn the_default_is_soon_as_fast_as_group_commit() {
     assert!(by_default <= turned_on.mul_f64(1.25), "{by_default:?}");
 }
 
+#[test]
+fn members_that_close_together_are_as_fast_as_group_commit() {
+    let interval = 1_000 * MILLISECOND;
+    let workload = Workload::on_s3(vec![Worker::steady(interval, 20); 24]);
+    let start = 10 * interval;
+
+    let by_default = workload.p99_from(start, SMALL_SAMPLE);
+    let turned_on = workload
+        .with_group_commit(true)
+        .p99_from(start, SMALL_SAMPLE);
+
+    assert!(
+        by_default <= turned_on.mul_f64(1.25),
+        "{by_default:?} against {turned_on:?}"
+    );
+}
+
 /// Returns the default's p99 as a multiple of the p99 without group commit.
 fn slowdown(workload: &Workload, min_messages: usize) -> f64 {
     let by_default = workload.p99_from(Duration::ZERO, min_messages);
