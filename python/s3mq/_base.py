@@ -1,7 +1,5 @@
 """What the blocking and asyncio classes share: the methods that don't wait, and closing what was left open."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import math
@@ -15,7 +13,7 @@ from collections.abc import Callable, Generator, Mapping
 from contextlib import ExitStack
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal, Self
 
 from . import _native, _pandas
 from ._callbacks import Callbacks
@@ -24,9 +22,6 @@ from ._exit import await_closed, report_loss, uncaught_exception
 from ._metrics import ConsumerMetrics, ProducerMetrics
 from ._types import ArrowArray, ArrowStream, QueueOptions, Seconds
 from ._waiting import end_logging, finish, refuse_eventlet, start_logging, wait
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 # How long to wait for closing after Ctrl-C or a cancellation, for all `with` blocks together. It then goes on in the
 # background, and the exit waits for it.
@@ -111,7 +106,7 @@ def close_reason(error: BaseException | None) -> CloseReason:
     """Why a consumer is closed. Only "failed" counts against the messages that the program holds."""
     if error is None:
         return "finished"
-    if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # noqa: F821 - new in 3.11
+    if isinstance(error, BaseExceptionGroup):
         return "failed" if "failed" in map(close_reason, error.exceptions) else "interrupted"
     orderly = (KeyboardInterrupt, SystemExit, asyncio.CancelledError, GeneratorExit, UnavailableError)
     return "interrupted" if isinstance(error, orderly) else "failed"
@@ -300,5 +295,5 @@ class Confirmation:
         if callback in self._added:
             callback(self)
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         yield from finish(self._commit.outcome()).__await__()

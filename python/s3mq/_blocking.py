@@ -1,11 +1,9 @@
 """The queue for threads. All classes may be shared between them, and release the GIL while they wait."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from time import monotonic
-from typing import TYPE_CHECKING
+from typing import Self, Unpack
 
 from . import _native
 from ._base import (
@@ -37,9 +35,6 @@ from ._types import (
     SubscriptionOptions,
 )
 from ._waiting import wait
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 
 class Queue(BaseQueue):

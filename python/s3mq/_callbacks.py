@@ -1,7 +1,5 @@
 """Calling the callbacks of a producer's confirmations, and waiting until they have run."""
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import threading

@@ -6,12 +6,11 @@ import weakref
 from collections.abc import Callable
 from importlib import import_module
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 
 from . import _native
 from ._types import Seconds
 
-T = TypeVar("T")
 _READABLE = 1
 # The main thread's hub, once that thread has used s3mq. gevent doesn't tell it to other threads.
 _main_hub: Any = None
@@ -142,7 +141,7 @@ class _Waiters:
 _waiters: weakref.WeakKeyDictionary[Any, _Waiters] = weakref.WeakKeyDictionary()
 
 
-def wait(call: _native.Call[T], timeout: Seconds | None) -> T:
+def wait[T](call: _native.Call[T], timeout: Seconds | None) -> T:
     """Waits for a call in a greenlet.
 
     The greenlet itself polls the call, so a kill or a timeout can't come between a result and its return.

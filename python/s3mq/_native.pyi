@@ -1,14 +1,10 @@
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from types import GenericAlias
-from typing import Any, Generic, Literal, SupportsIndex, TypeVar, final
-
-from typing_extensions import Self
+from typing import Any, Literal, Self, SupportsIndex, final
 
 from ._metrics import ConsumerMetrics, ProducerMetrics
 from ._types import ArrowArray, ArrowStream, Bytes, DeadLetter, Position, Row, Seconds, Start, Statistics
-
-_T_co = TypeVar("_T_co", covariant=True)
 
 __all__ = [
     "VERSION",
@@ -87,9 +83,9 @@ class Batch:
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
 
 @final
-class Call(Generic[_T_co]):
-    def wait(self, seconds: Seconds | None = None) -> _T_co: ...
-    def poll(self, wakeups: Wakeups, token: int) -> tuple[_T_co] | None: ...
+class Call[T]:
+    def wait(self, seconds: Seconds | None = None) -> T: ...
+    def poll(self, wakeups: Wakeups, token: int) -> tuple[T] | None: ...
     def pause(self) -> None: ...
     def cancel(self) -> None: ...
     @classmethod

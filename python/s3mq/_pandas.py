@@ -5,7 +5,7 @@ loses its time, and one with a zone that follows one without is shifted. The exp
 """
 
 import sys
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from importlib import import_module
 from typing import Any
 
@@ -59,5 +59,5 @@ def _is_same(seen: Any, exported: Any) -> bool:
         return all(map(_is_same, seen, exported))
     if isinstance(exported, datetime) and isinstance(seen, datetime) and exported.tzinfo and seen.tzinfo:
         # In the hour that a change of the clocks repeats, times of different zones are never equal.
-        return not seen - exported.astimezone(timezone.utc)
+        return not seen - exported.astimezone(UTC)
     return not (isinstance(exported, date) or isinstance(seen, bytes)) or bool(seen == exported)

@@ -5,13 +5,11 @@ import logging
 import sys
 import threading
 import weakref
-from typing import TypeVar
 
 from . import _gevent, _native
 from ._errors import UnsupportedError
 from ._types import Seconds
 
-T = TypeVar("T")
 logger = logging.getLogger("s3mq")
 _forwarding = threading.RLock()
 
@@ -58,7 +56,7 @@ def end_logging() -> None:
     forward_logs()
 
 
-def wait(call: _native.Call[T], timeout: Seconds | None = None) -> T:
+def wait[T](call: _native.Call[T], timeout: Seconds | None = None) -> T:
     try:
         _report_log_level()
         return _gevent.wait(call, timeout) if _gevent.is_cooperative() else call.wait(timeout)
@@ -82,7 +80,7 @@ class _Waiters:
 _waiters: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Waiters] = weakref.WeakKeyDictionary()
 
 
-async def finish(call: _native.Call[T]) -> T:
+async def finish[T](call: _native.Call[T]) -> T:
     """Awaits a call. The task itself polls it, so a cancellation can't come between a result and its return."""
     loop, token = asyncio.get_running_loop(), id(call)
     if (waiters := _waiters.get(loop)) is None:

@@ -9,13 +9,11 @@
 Tasks may share all objects. A `send` that is cancelled sends nothing, and a `poll` that is cancelled takes nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Mapping
 from contextlib import suppress
 from time import monotonic
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Self, Unpack
 
 from . import _native
 from ._base import (
@@ -46,9 +44,6 @@ from ._types import (
     SubscriptionOptions,
 )
 from ._waiting import finish
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 __all__ = ["Consumer", "Opening", "Producer", "Queue", "Subscription"]
 
@@ -121,7 +116,7 @@ class _Block(Closable):
             # A coroutine that is garbage collected can't wait.
             self.__del__()
         elif kind in (asyncio.CancelledError, KeyboardInterrupt):
-            with suppress(asyncio.TimeoutError):
+            with suppress(TimeoutError):
                 await asyncio.wait_for(finish(self._close(0)), patience())
         elif kind is SystemExit:
             await finish(self._close(0))
@@ -129,19 +124,16 @@ class _Block(Closable):
             await self.close()
 
 
-_Opened = TypeVar("_Opened", bound=_Block)
-
-
-class Opening(Generic[_Opened]):
+class Opening[Opened: _Block]:
     """A producer or consumer that is opened by `async with`, which also closes it, or by `await`."""
 
-    def __init__(self, kind: Callable[[Any], _Opened], start: Callable[[], _native.Call[object]]) -> None:
+    def __init__(self, kind: Callable[[Any], Opened], start: Callable[[], _native.Call[object]]) -> None:
         self._kind, self._start = kind, start
 
-    def __await__(self) -> Generator[Any, None, _Opened]:
+    def __await__(self) -> Generator[Any, None, Opened]:
         return self._kind((yield from finish(self._start()).__await__()))
 
-    async def __aenter__(self) -> _Opened:
+    async def __aenter__(self) -> Opened:
         self._opened = await self
         return self._opened
 

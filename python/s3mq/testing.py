@@ -6,17 +6,12 @@ def queue():
         yield store.queue("orders")
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from typing import Self, Unpack
 
 from . import _native
 from ._blocking import Queue
 from ._types import QueueOptions
 from ._waiting import wait
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 __all__ = ["Store"]
 

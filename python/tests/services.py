@@ -44,7 +44,7 @@ class Services(ExitStack):
                 connection.request(method, path, body, {"Content-Type": "application/json"})
                 with connection.getresponse() as response:
                     return response.status, response.read().decode()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return 0, ""
 
 

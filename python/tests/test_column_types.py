@@ -1,6 +1,6 @@
 """Each column type of pyarrow, pandas and polars arrives with the value that the user sees, or is refused by name."""
 
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
@@ -17,7 +17,7 @@ import s3mq
 
 # This UUID's bytes are valid UTF-8.
 ID = UUID(int=1)
-DAY, INSTANT, PRICE = date(2026, 1, 31), datetime(2026, 1, 31, 12, tzinfo=timezone.utc), Decimal("1.50")
+DAY, INSTANT, PRICE = date(2026, 1, 31), datetime(2026, 1, 31, 12, tzinfo=UTC), Decimal("1.50")
 NOON, SECOND = INSTANT.replace(tzinfo=None), timedelta(seconds=1)
 REPEATED = datetime(2026, 10, 25, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Oslo"))
 INTEGERS = [f"{kind}{bits}" for kind in ("Int", "UInt") for bits in (8, 16, 32, 64)]

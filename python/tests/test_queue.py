@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
 import pytest
@@ -41,7 +41,7 @@ def test_text_and_bytes_arrive_with_their_keys(queue: s3mq.Queue) -> None:
     contents = [("ä", "größer".encode()), ("bob", b"\xff\0"), (None, b""), ("", b"ab")]
     assert [(message.key, message.data) for message in messages] == contents
     assert messages[3].position == s3mq.Position(version=1, file=0, message=3)
-    assert messages[0].commit_time and messages[0].commit_time.tzinfo == timezone.utc
+    assert messages[0].commit_time and messages[0].commit_time.tzinfo == UTC
     messages[0].ack()  # There is no subscription that it could be too late for.
 
 
@@ -123,7 +123,7 @@ def test_a_start_is_a_word_a_version_a_time_or_an_age(queue: s3mq.Queue, caplog:
         "2999-01-01",
         timedelta(days=1),
         "1d",
-        datetime.min.replace(tzinfo=timezone.utc),
+        datetime.min.replace(tzinfo=UTC),
     ]
     consumers = [queue.consumer(start=start) for start in starts]
     send(queue, "new")

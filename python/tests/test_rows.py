@@ -9,7 +9,7 @@ import struct
 import sys
 from collections import OrderedDict
 from collections.abc import Iterator
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -28,7 +28,6 @@ import s3mq.aio
 from s3mq.testing import Store
 
 Row = dict[str, Any]
-UTC = timezone.utc
 TYPES = {
     "flag": pa.bool_(),
     "byte": pa.int8(),

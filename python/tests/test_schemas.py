@@ -4,7 +4,7 @@ import enum
 import io
 import json
 import math
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -21,7 +21,7 @@ from conftest import PATIENCE, receive
 import s3mq
 from s3mq.testing import Store
 
-AT = datetime(2026, 3, 14, 9, 30, 0, 123000, timezone.utc)
+AT = datetime(2026, 3, 14, 9, 30, 0, 123000, UTC)
 INSTANT = pa.timestamp("us", "UTC")
 ID = UUID("0b2e6c1a-7f3d-4e58-8a41-0c5d2f7b9e63")
 EXTRA = pa.field("extra", pa.string(), metadata={"s3mq.json": "true"})

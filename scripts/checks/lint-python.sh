@@ -4,7 +4,7 @@
 # usage: scripts/checks/lint-python.sh VIRTUAL_ENVIRONMENT
 set -euo pipefail
 python=$(scripts/setup/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}" ruff==0.17.8 \
-  --constraint python/tests/requirements.txt confluent-kafka fastapi maturin mypy pyarrow pytest types-PyYAML==6.0.12.20250915)
+  --constraint python/tests/requirements.txt confluent-kafka fastapi maturin mypy pyarrow pytest types-PyYAML==6.0.12.20261230)
 "$python" -m ruff check --no-cache
 files=$("$python" -m ruff check --show-files | grep '\.pyi\?$' | grep -v "^$(pwd -P)/python/tests/")
 mypy() { tr '\n' '\0' | xargs -0 "$python" -m mypy --strict --cache-dir=/dev/null "$@"; }

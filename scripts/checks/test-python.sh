@@ -8,7 +8,7 @@ unset PYTHONDONTWRITEBYTECODE
 root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-python3 -m venv "$work/venv"
+"python$(cat "$root/.python-version")" -m venv "$work/venv"
 install() { "$work/venv/bin/pip" install --quiet --disable-pip-version-check "$@"; }
 install --no-index "${1:?usage: test-python.sh WHEEL [PYTEST_OPTION...]}"
 cd "$work"

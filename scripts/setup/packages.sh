@@ -6,7 +6,6 @@ set -euo pipefail
 
 is_installed() {
   case $1 in
-    python3-venv) python3 -c 'import venv, ensurepip' ;;
     libssl-dev) [ -f /usr/include/openssl/ssl.h ] ;;
     zlib1g-dev) [ -f /usr/include/zlib.h ] ;;
     maven) command -v mvn ;;

@@ -5,8 +5,7 @@
 set -euo pipefail
 dir=${1:?usage: python-env.sh DIR [PACKAGE...]}
 if [ ! -x "$dir/bin/pip" ]; then
-  "$(dirname "$0")/packages.sh" python3-venv
-  python3 -m venv "$dir"
+  "python$(cat "$(dirname "$0")/../../.python-version")" -m venv "$dir"
 fi
 # Few of the modules are ever imported, and Python compiles those then.
 "$dir/bin/pip" install --quiet --disable-pip-version-check --no-compile \
