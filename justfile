@@ -90,7 +90,7 @@ test-all dir="target/venv": test test-simulated test-system
 test-python *flags="": wheel
     scripts/checks/test-python.sh target/wheels/*.whl {{flags}}
 
-# The tests of the Kafka transport, on a broker of their own; needs Java 17 and Maven
+# The tests of the Kafka transport, on a broker of their own; needs Java 25 and Maven
 [group('further tests')]
 test-kafka:
     cargo test-quick --features kafka --lib kafka::
@@ -130,10 +130,10 @@ fuzz target="all" seconds="60":
 soak *steps="":
     scripts/soak/run.sh {{steps}}
 
-# Spark reads our tables on MinIO, and we read its; needs Java 17, and fetches jars from Maven Central
+# Spark reads our tables on MinIO, and we read its; needs Java 25, and fetches jars from Maven Central
 [group('further tests')]
 spark: build
-    python=$(scripts/setup/python-env.sh target/spark-venv pyspark==4.0.1 delta-spark==4.0.1) && scripts/with-minio.sh "$python" scripts/trials/spark.py target/release/s3mq
+    python=$(scripts/setup/python-env.sh target/spark-venv pyspark==4.3.0 delta-spark==4.5.0) && scripts/with-minio.sh "$python" scripts/trials/spark.py target/release/s3mq
 
 # Apply deploy/kubernetes to a real API server, and run its Pods as local processes; needs etcd and Kubernetes' servers
 [group('further tests')]

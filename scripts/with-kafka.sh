@@ -3,7 +3,7 @@
 #
 # usage: scripts/with-kafka.sh [--brokers 3] COMMAND...
 #
-# Needs Java 17 and openssl, and Maven once, to put the jars of servers/kafka.pom.xml into the user's cache. The command gets:
+# Needs Java 25 and openssl, and Maven once, to put the jars of servers/kafka.pom.xml into the user's cache. The command gets:
 #   KAFKA_BOOTSTRAP         without TLS or a password
 #   KAFKA_SECURE_BOOTSTRAP  with TLS and SASL: `admin` (PLAIN, SCRAM-SHA-512) may do anything, `guest` (PLAIN) nothing;
 #                           the password is the name and `-secret`
@@ -38,7 +38,7 @@ jars=${XDG_CACHE_HOME:-$HOME/.cache}/s3mq/kafka-$(cksum < "$pom" | cut -d ' ' -f
 if [ ! -f "$jars/complete" ]; then
   needs mvn
   mvn --quiet --batch-mode --strict-checksums --file "$pom" -DoutputDirectory="$jars" \
-    org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies >&2
+    org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies >&2
   touch "$jars/complete"
 fi
 
@@ -117,7 +117,7 @@ for number in $(seq "$brokers"); do
   configuration "$number" "$home" > "$home/server.properties"
   "$dir/java" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format --config "$home/server.properties" \
     --cluster-id s3mqs3mqs3mqs3mqs3mqsA --add-scram 'SCRAM-SHA-512=[name=admin,password=admin-secret]' > /dev/null ||
-    fail "cannot format the broker's storage (this needs Java 17 or later)"
+    fail "cannot format the broker's storage (this needs Java 25)"
   # Side by side, since each waits for a majority of the controllers.
   "$home/start" &
   starts+=($!)
