@@ -24,7 +24,8 @@ jobs:
       S3MQ_WHEEL_COMMAND: target/dist/s3mq
     steps:
       - uses: actions/checkout@v4
-      - uses: dtolnay/rust-toolchain@1.95
+      - uses: dtolnay/rust-toolchain@1.100
+      - uses: actions/setup-python@v6
       - run: scripts/release/build.sh
       - name: Build the wheel, on an old glibc
         if: runner.os == 'Linux'
@@ -34,7 +35,7 @@ jobs:
             --env HOME=/tmp --env CARGO_TARGET_DIR=/tmp/target --env S3MQ_WHEEL_COMMAND \
             --env MATURIN_PEP517_ARGS="--compatibility manylinux_2_28" \
             "quay.io/pypa/manylinux_2_28_$(uname -m)" \
-            sh -c 'PATH=/rust/bin:/opt/python/cp312-cp312/bin:$PATH scripts/release/wheel.sh target/wheels'
+            sh -c 'PATH=/rust/bin:/opt/python/cp314-cp314/bin:$PATH scripts/release/wheel.sh target/wheels'
       - name: Build the wheel
         if: runner.os == 'macOS'
         run: scripts/release/wheel.sh target/wheels

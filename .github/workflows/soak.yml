@@ -30,8 +30,13 @@ jobs:
         with:
           # Some steps build the last release.
           fetch-depth: 0
-      - uses: dtolnay/rust-toolchain@1.95
+      - uses: dtolnay/rust-toolchain@1.100
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v6
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - run: scripts/setup/user-namespaces.sh
       - run: scripts/soak/run.sh ${{ matrix.step }}
       - if: failure()
@@ -47,7 +52,7 @@ jobs:
   # The stored counts of instructions hold only for one compiler and one C library.
   code-cost:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -60,5 +65,5 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - uses: dtolnay/rust-toolchain@1.95
+      - uses: dtolnay/rust-toolchain@1.100
       - run: scripts/release/try-install.sh

@@ -29,7 +29,7 @@ jobs:
         with:
           path: ~/.cargo/bin/s3mq
           key: s3mq-ubuntu-24.04-${{ runner.arch }}-${{ env.REVISION }}
-      - uses: dtolnay/rust-toolchain@1.95
+      - uses: dtolnay/rust-toolchain@1.100
         if: steps.cache.outputs.cache-hit != 'true'
       # Put the address of s3mq's repository here.
       - name: Install s3mq

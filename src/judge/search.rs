@@ -305,7 +305,7 @@ fn rounded(per_second: f64) -> Option<Rate> {
 mod tests {
     use crate::fixtures::judged;
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::base::system::machine::MachineLoad;

@@ -50,7 +50,7 @@ impl Reservation {
     /// Reserves more bytes, as [`Budget::take`] does. On an error the reservation stays as it was.
     pub(super) fn grow(&mut self, bytes: u64) -> io::Result<()> {
         let max_bytes = self.budget.max_bytes;
-        let reserved = self.budget.held.fetch_update(Relaxed, Relaxed, |held| {
+        let reserved = self.budget.held.try_update(Relaxed, Relaxed, |held| {
             held.checked_add(bytes).filter(|total| *total <= max_bytes)
         });
         if reserved.is_err() {

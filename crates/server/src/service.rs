@@ -205,7 +205,10 @@ impl S3 for Service {
         let location = Some(format!("/{bucket}"));
         self.write(move |store| store.create_bucket(&bucket))
             .await?;
-        Ok(S3Response::new(CreateBucketOutput { location }))
+        Ok(S3Response::new(CreateBucketOutput {
+            location,
+            ..Default::default()
+        }))
     }
 
     async fn delete_bucket(

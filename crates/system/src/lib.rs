@@ -37,7 +37,7 @@ pub const IS_PORTABLE: bool = cfg!(any(not(target_os = "linux"), feature = "port
 
 /// The name of this host.
 pub fn host_name() -> Option<String> {
-    System::host_name()
+    System::host_name().ok()
 }
 
 /// The name and version of the operating system.
@@ -49,17 +49,17 @@ pub fn os() -> Option<String> {
         .lines()
         .find_map(|line| line.strip_prefix("PRETTY_NAME="));
     name.map(|name| name.trim_matches('"').to_owned())
-        .or_else(System::long_os_version)
+        .or_else(|| System::long_os_version().ok())
 }
 
 /// The release of the kernel.
 pub fn kernel() -> Option<String> {
-    System::kernel_version()
+    System::kernel_version().ok()
 }
 
 /// The model of the processor.
 pub fn cpu_model() -> Option<String> {
-    let mut system = System::new();
+    let mut system = System::new().ok()?;
     system.refresh_cpu_list(CpuRefreshKind::nothing());
     let model = system.cpus().first()?.brand();
     if model.is_empty() {
@@ -85,29 +85,21 @@ pub struct CpuLoad {
 
 impl CpuMeter {
     /// Starts to measure.
-    pub fn start() -> Self {
-        let mut system = System::new();
+    pub fn start() -> Option<Self> {
+        let mut system = System::new().ok()?;
         system.refresh_cpu_usage();
-        Self(system)
-    }
-
-    /// Returns the number of all the machine's processors, and their mean utilization since `start`,
-    /// from 0 to 1.
-    pub fn stop(mut self) -> (usize, f64) {
-        self.0.refresh_cpu_usage();
-        let busy_share = f64::from(self.0.global_cpu_usage()) / 100.0;
-        (self.0.cpus().len(), busy_share)
+        Some(Self(system))
     }
 
     /// Returns the load since `start` of the processors that this process may run on.
-    pub fn stop_for_allowed_processors(mut self) -> Option<CpuLoad> {
+    pub fn stop(mut self) -> Option<CpuLoad> {
         self.0.refresh_cpu_usage();
         let mut busy_shares = BTreeMap::new();
         for (index, cpu) in self.0.cpus().iter().enumerate() {
             // Linux leaves offline processors out, so only the name has the number: `cpu3`.
             let digits = cpu.name().strip_prefix("cpu").unwrap_or_default();
             let number = digits.parse().unwrap_or(index);
-            busy_shares.insert(number, f64::from(cpu.cpu_usage()) / 100.0);
+            busy_shares.insert(number, f64::from(cpu.usage()) / 100.0);
         }
         CpuLoad::of_allowed(busy_shares, allowed_processors().as_deref())
     }
@@ -138,7 +130,7 @@ impl CpuLoad {
 
 /// The machine's total memory, regardless of cgroup limits.
 pub fn memory_bytes() -> Option<u64> {
-    let mut system = System::new();
+    let mut system = System::new().ok()?;
     system.refresh_memory();
     let bytes = system.total_memory();
     (bytes > 0).then_some(bytes)

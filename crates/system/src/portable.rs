@@ -17,7 +17,7 @@ pub fn boot_id() -> String {
     format!(
         "{}@{}",
         crate::host_name().unwrap_or_default(),
-        System::boot_time()
+        System::boot_time().unwrap_or_default()
     )
 }
 
@@ -49,7 +49,7 @@ pub fn name_process(_name: &str) {}
 /// Resident memory of this process.
 pub fn rss_bytes() -> Option<u64> {
     let pid = sysinfo::get_current_pid().ok()?;
-    let mut system = System::new();
+    let mut system = System::new().ok()?;
     let memory = ProcessRefreshKind::nothing().without_tasks().with_memory();
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, memory);
     let bytes = system.process(pid)?.memory();

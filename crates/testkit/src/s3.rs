@@ -93,10 +93,12 @@ async fn forward(
     request: http::Request<Body>,
 ) -> Result<http::Response<Body>, HttpError> {
     let (head, body) = request.into_parts();
-    let body = BodyExt::collect(body).await.map_err(HttpError::new)?;
+    let body = BodyExt::collect(body)
+        .await
+        .map_err(HttpError::from_std_error)?;
     let request = HttpRequest::from_parts(head, body.to_bytes().into());
     match connection.call(request).await {
         Ok(answer) => Ok(answer.map(Body::http_body_unsync)),
-        Err(error) => Err(HttpError::new(error.into())),
+        Err(error) => Err(HttpError::from_std_error(error.into())),
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use s3mq_seam::{BoxFuture, Process, Started, World};
 use tokio::io::DuplexStream;
 use tokio::runtime::Builder;

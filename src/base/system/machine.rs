@@ -150,7 +150,7 @@ impl CpuUsage {
 
 /// Measures a [`CpuUsage`].
 pub(crate) struct LoadMeter {
-    machine: s3mq_system::CpuMeter,
+    machine: Option<s3mq_system::CpuMeter>,
     started_ns: u64,
     cpu_seconds_at_start: f64,
 }
@@ -168,7 +168,7 @@ impl LoadMeter {
     /// doesn't report its load.
     pub(crate) fn stop(self) -> Option<CpuUsage> {
         let seconds = monotonic_ns().saturating_sub(self.started_ns) as f64 / 1e9;
-        let load = self.machine.stop_for_allowed_processors()?;
+        let load = self.machine?.stop()?;
         let is_measured = seconds >= 0.5 && load.busy_share > 0.0;
         if !is_measured {
             return None;

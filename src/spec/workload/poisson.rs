@@ -6,7 +6,7 @@
 //! are independent and uniformly distributed over the schedule. They are drawn in ascending order.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::base::units::Rate;
 

@@ -572,7 +572,7 @@ fn keys_are_counted_or_estimated() {
     }
 
     fn drawn(offset: i64) -> u64 {
-        use rand::{Rng, SeedableRng};
+        use rand::{RngExt, SeedableRng};
         rand::rngs::SmallRng::seed_from_u64(offset as u64).random()
     }
 
@@ -669,7 +669,7 @@ fn the_compression_ratio_is_that_of_whole_records_with_the_topics_codec() {
     /// A record of 400 bytes. The 100 bytes of its key are hexadecimal digits: 4 bits each to zstd,
     /// and 8 to lz4.
     fn record(offset: i64) -> Record {
-        use rand::{Rng, SeedableRng};
+        use rand::{RngExt, SeedableRng};
         let mut random = rand::rngs::SmallRng::seed_from_u64(offset as u64);
         let key = (0..100)
             .map(|_| b"0123456789abcdef"[random.random_range(0..16)])

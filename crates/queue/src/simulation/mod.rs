@@ -25,7 +25,7 @@ use futures::{FutureExt, TryFutureExt};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use s3mq_seam::random;
 use s3mq_testkit::bucket::{Counts, Frozen, Objects, Of};
 use s3mq_testkit::{run_seeded, seeds};

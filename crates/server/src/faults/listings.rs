@@ -81,7 +81,8 @@ impl Omission {
         writes: Option<&Writes>,
     ) -> Result<(HttpResponse, bool), HttpError> {
         let (mut head, body) = answer.into_parts();
-        let body = body.collect().await.map_err(HttpError::new)?.to_bytes();
+        let collected = body.collect().await.map_err(HttpError::from_std_error)?;
+        let body = collected.to_bytes();
         let shorter = str::from_utf8(&body)
             .ok()
             .and_then(|xml| self.without(xml, nth, began, writes));

@@ -29,7 +29,7 @@ use std::time::Duration;
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt;
 use percent_encoding::percent_decode_str;
-use s3s::{Body, HttpError, HttpResponse, StdError};
+use s3s::{Body, HttpError, HttpResponse};
 use tokio::sync::Notify;
 
 use super::refusal::Refusal;
@@ -69,7 +69,7 @@ impl Link {
 
     fn reset(&self) -> HttpError {
         self.reset.store(true, Ordering::Relaxed);
-        HttpError::new(StdError::from("a fault rule resets the connection"))
+        HttpError::from_std_error("a fault rule resets the connection".into())
     }
 }
 

@@ -22,7 +22,7 @@ use http::header::{CONTENT_LENGTH, IF_MATCH, IF_NONE_MATCH};
 use http::{Method, Request, StatusCode};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use s3s::{Body, HttpError, HttpResponse};
 use serde::Deserialize;
 

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use rand::Rng;
+use rand::{Rng, RngExt};
 use serde::Deserialize;
 
 use super::transfer::{self, Transfer, TransferError};

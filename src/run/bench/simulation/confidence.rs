@@ -9,7 +9,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use statrs::distribution::{ContinuousCDF, Normal};
 

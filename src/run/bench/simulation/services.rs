@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use s3mq_queue::storage::{self, Purpose, Store};
 use s3mq_queue::{Queue, SubscriptionType};
 

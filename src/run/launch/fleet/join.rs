@@ -55,7 +55,7 @@ fn is_safe_in_key(character: char) -> bool {
 
 /// The default name of this process: its host's name and its process id.
 pub(super) fn own_name() -> String {
-    let host = sysinfo::System::host_name().unwrap_or_default();
+    let host = s3mq_system::host_name().unwrap_or_default();
     let host = host.replace(|character| !is_safe_in_key(character), "-");
     format!("{host}-{}", std::process::id())
 }

@@ -134,7 +134,7 @@ impl<V: Copy + Eq> OffsetRanges<V> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

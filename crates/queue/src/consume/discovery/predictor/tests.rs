@@ -1,7 +1,7 @@
 //! The predictor against modelled stores, on a clock of its own.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 
