@@ -5,7 +5,8 @@
 //! that leads gathers these keys when a file of its own is stored, and commits all files that are
 //! stored by then in one entry. The others read the log until their files are committed. No leader
 //! is appointed: a producer that finds its file committed by another producer follows that
-//! producer, and a producer that waits too long for this becomes a leader.
+//! producer, and a producer that waits too long for this becomes a leader. A member that closes
+//! commits at once, and takes along the files that are stored by then.
 //!
 //! The log alone ensures that no file is committed twice. A file's key names a version that existed
 //! before the file was stored: the file is *announced after* that version. Only later versions can
@@ -310,8 +311,8 @@ impl GroupCommit {
             committer.give_way().await;
         }
 
-        // If there still is a leader, it no longer lists files as old as ours. Then we commit only
-        // our own files.
+        // If there still is a leader, it no longer lists files as old as ours, or we are in a hurry.
+        // Then we don't wait for the files of others.
         let mut leads_with = None;
         if self.leader.is_none() && self.shares_commits() {
             leads_with = self.own.last().cloned();
@@ -330,9 +331,7 @@ impl GroupCommit {
             }
         }
         if self.is_closing_member() {
-            self.gatherer
-                .gather_stored(self.gathered_versions())
-                .await?;
+            self.gatherer.gather_stored(self.gathered_versions()).await;
             self.take_gathered().await;
         }
 

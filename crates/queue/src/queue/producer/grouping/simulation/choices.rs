@@ -133,6 +133,27 @@ fn a_member_does_not_wait_for_the_group_to_flush_or_close() {
 }
 
 #[test]
+fn a_member_closes_although_it_cannot_list_the_files_of_its_group() {
+    // The rules hold between two commits of the leader, which sends LISTs too.
+    let refused = "method = 'LIST'\nafter = 30.3\nuntil = 30.8\naction = 'status'\nstatus = 403";
+    let stalled = "method = 'LIST'\nafter = 30.3\nuntil = 30.8\naction = 'stall'";
+    let mut workers = vec![Worker::steady(SECOND, 40); 4];
+    workers[0].runs_for = 30_300 * MILLISECOND;
+
+    for rule in [refused, stalled] {
+        let workload = Workload {
+            rule: Some(rule),
+            ..Workload::on_quick_store(workers.clone())
+        };
+
+        let closer = workload.run(0).workers.remove(0);
+
+        assert_eq!(closer.switches.len(), 1);
+        assert!(closer.waits[0] < 2 * SECOND, "{:?}", closer.waits);
+    }
+}
+
+#[test]
 fn a_single_producer_sends_the_requests_that_it_sends_without_group_commit() {
     let workload = Workload::on_s3(vec![Worker::steady(INTERVAL, 100)]);
 

@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use s3mq_testkit::seeds;
 
-use super::{MILLISECOND, Worker, Workload};
+use super::{MILLISECOND, SECOND, Worker, Workload};
 
 const MAX_SLOWDOWN: f64 = 1.1;
 
@@ -34,7 +34,7 @@ fn the_default_is_soon_as_fast_as_group_commit() {
 
 #[test]
 fn members_that_close_together_are_as_fast_as_group_commit() {
-    let interval = 1_000 * MILLISECOND;
+    let interval = SECOND;
     let workload = Workload::on_s3(vec![Worker::steady(interval, 20); 24]);
     let start = 10 * interval;
 
@@ -42,6 +42,27 @@ fn members_that_close_together_are_as_fast_as_group_commit() {
     let turned_on = workload
         .with_group_commit(true)
         .p99_from(start, SMALL_SAMPLE);
+
+    assert!(
+        by_default <= turned_on.mul_f64(1.25),
+        "{by_default:?} against {turned_on:?}"
+    );
+}
+
+#[test]
+fn members_that_close_one_by_one_do_not_slow_the_others() {
+    let interval = 100 * MILLISECOND;
+    let mut workers = vec![Worker::steady(interval, 100); 16];
+    for (index, worker) in (0..).zip(&mut workers[..6]) {
+        worker.runs_for = 3 * SECOND + index * 1_020 * MILLISECOND;
+    }
+    let workload = Workload::on_s3(workers);
+    let start = 25 * interval;
+
+    let by_default = workload.p99_from(start, LARGE_SAMPLE);
+    let turned_on = workload
+        .with_group_commit(true)
+        .p99_from(start, LARGE_SAMPLE);
 
     assert!(
         by_default <= turned_on.mul_f64(1.25),

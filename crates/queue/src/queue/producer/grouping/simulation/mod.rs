@@ -117,6 +117,7 @@ impl Workload {
                     latencies.push(delivery.latency);
                 }
             }
+            assert!(!latencies.is_empty(), "no message is sent after the start");
             seed += 1;
         }
         latencies.sort_unstable();
