@@ -379,7 +379,7 @@ impl Draw {
     /// One to three of the choices.
     fn some_of<T: Copy>(&mut self, choices: &[T]) -> Vec<T> {
         let count = self.random.random_range(1..=3);
-        let chosen = choices.choose_multiple(&mut self.random, count);
+        let chosen = choices.sample(&mut self.random, count);
         chosen.copied().collect()
     }
 }
