@@ -9,7 +9,7 @@
 //! A CSV parser isn't used, because it needs the delimiter in advance, and reports no unclosed quote.
 
 /// The delimiters that are read.
-pub(super) const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
+pub(super) const DELIMITERS: [u8; 3] = *b",;\t";
 
 /// The punctuation of ordinary column names, which is no sign of another delimiter.
 const IN_COLUMN_NAMES: &[u8] = b" _-./()";

@@ -7,7 +7,7 @@ use super::csv::{DELIMITERS, RowScan};
 /// Returns the delimiter if the line looks like a CSV header, that is, if it consists of two or
 /// more column names.
 pub(super) fn delimiter_of_header(line: &[u8]) -> Option<u8> {
-    [b',', b';'].into_iter().find(|delimiter| {
+    b",;".iter().copied().find(|delimiter| {
         let mut fields = line.split(|byte| byte == delimiter);
         line.contains(delimiter) && fields.all(is_column_name)
     })

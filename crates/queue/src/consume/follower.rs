@@ -127,8 +127,10 @@ struct CommittedFile {
     committed_ms: Option<i64>,
 }
 
-/// The result of queueing an item, which fails once the consumer is dropped.
-type SendResult = Result<(), mpsc::error::SendError<PendingEvent>>;
+/// The consumer has been dropped, so no item can be queued.
+struct ConsumerDropped;
+
+type SendResult = Result<(), ConsumerDropped>;
 
 impl LogFollower {
     /// Follows the log from `first` until an error occurs or the consumer is dropped. `cached_lake` has
@@ -145,7 +147,7 @@ impl LogFollower {
             && first != Position::of_version(0)
             && let Err(error) = Box::pin(replay.begin(&cached_lake, first.version)).await
         {
-            let _ = self.coming.send(PendingEvent::Ready(Err(error))).await;
+            let _ = self.queue(PendingEvent::Ready(Err(error))).await;
             return;
         }
         drop(cached_lake);
@@ -158,7 +160,7 @@ impl LogFollower {
                 Ok(Some((version, entry))) => self.dispatch(version, entry).await,
                 Ok(None) => self.send(LogEvent::Nothing).await,
                 Err(error) => {
-                    let _ = self.coming.send(PendingEvent::Ready(Err(error))).await;
+                    let _ = self.queue(PendingEvent::Ready(Err(error))).await;
                     return;
                 }
             };
@@ -174,8 +176,12 @@ impl LogFollower {
             .is_none_or(|selection| (selection.wants)(file))
     }
 
+    async fn queue(&self, event: PendingEvent) -> SendResult {
+        self.coming.send(event).await.map_err(|_| ConsumerDropped)
+    }
+
     async fn send(&self, followed: LogEvent) -> SendResult {
-        self.coming.send(PendingEvent::Ready(Ok(followed))).await
+        self.queue(PendingEvent::Ready(Ok(followed))).await
     }
 
     async fn dispatch_snapshot(
@@ -225,7 +231,7 @@ impl LogFollower {
         {
             match Box::pin(overwritten(&self.lake, appended, &entry)).await {
                 Ok(hole) => holes.extend(hole),
-                Err(error) => return self.coming.send(PendingEvent::Ready(Err(error))).await,
+                Err(error) => return self.queue(PendingEvent::Ready(Err(error))).await,
             }
         }
         if entry.is_change() && self.skip_change_commits {
@@ -242,7 +248,7 @@ impl LogFollower {
         if !holes.is_empty() {
             let has_same_files = |again: &Entry| again.adds == entry.adds;
             if let Err(error) = Box::pin(confirm_entry(&self.lake, version, has_same_files)).await {
-                return self.coming.send(PendingEvent::Ready(Err(error))).await;
+                return self.queue(PendingEvent::Ready(Err(error))).await;
             }
         }
 
@@ -320,8 +326,7 @@ impl LogFollower {
                 download: None,
                 decoding: None,
             };
-            self.coming
-                .send(PendingEvent::Fetching(FetchTask::spawn(fetch)))
+            self.queue(PendingEvent::Fetching(FetchTask::spawn(fetch)))
                 .await?;
         }
         Ok(())

@@ -426,9 +426,10 @@ impl From<&SavedCursor> for Cursor {
         let mut cursor = Self::at(saved.mark_delete);
         let start = saved.mark_delete.offset();
         let mut end = start;
-        for pair in saved.lengths.chunks_exact(2) {
-            let end_of_gap = end.saturating_add(pair[0]);
-            end = end_of_gap.saturating_add(pair[1]);
+        let (pairs, _) = saved.lengths.as_chunks();
+        for &[gap, done] in pairs {
+            let end_of_gap = end.saturating_add(gap);
+            end = end_of_gap.saturating_add(done);
             cursor.done.insert(end_of_gap..end, ());
         }
 
