@@ -24,6 +24,9 @@ mod sample;
 mod store;
 mod values;
 
+// Linked only for the features that it asks of other crates.
+use s3mq_features as _;
+
 #[pyo3::pymodule]
 mod _native {
     #[pymodule_export]

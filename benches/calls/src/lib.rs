@@ -4,6 +4,9 @@
 //! `flush` closes each batch, readers start after all messages are written, and no timer fires
 //! during a run. `just bench-code` also stops the clocks, since some checks depend on elapsed time.
 
+// Linked only for the features that it asks of other crates.
+use s3mq_features as _;
+
 use std::hint::black_box;
 use std::time::Duration;
 

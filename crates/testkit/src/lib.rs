@@ -32,6 +32,9 @@ mod tests;
 mod watchdog;
 mod world;
 
+// Linked only for the features that it asks of other crates.
+use s3mq_features as _;
+
 use std::ops::Range;
 
 pub use network::{client, connect, listen, set_round_trip};

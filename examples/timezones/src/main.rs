@@ -13,6 +13,9 @@ mod stages;
 mod supervisor;
 mod tables;
 
+// Linked only for the features that it asks of other crates.
+use s3mq_features as _;
+
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
