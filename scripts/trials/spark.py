@@ -113,7 +113,7 @@ class Clients:
 
     def agree(self, table: str, what: str, count: int) -> None:
         rows = sorted(row[0] for row in self.sql(table, "SELECT string(data) FROM {t}"))
-        received = sorted(self.s3mq(table, "receive").splitlines())
+        received = sorted(self.s3mq(table, "receive --rows=false").splitlines())
         expect(f"both read the same {count} messages {what}", (len(received), received), (count, rows))
 
 
@@ -144,7 +144,7 @@ def live_queue(clients: Clients) -> None:
         passed = time.time() - 10
         batch = max(stream.lastProgress["batchId"] for stream in (query, strict)) + 2
         until("the streams to go on", lambda: min(s.lastProgress["batchId"] for s in (query, strict)) >= batch)
-        done = last_event(clients.s3mq("orders", f"maintain --retention {time.time() - passed:.0f}"))
+        done = last_event(clients.s3mq("orders", f"maintain --retention {time.time() - passed:.0f}s"))
         expect("retention expires files and cleans the log", done["expired_files"] * done["deleted_log_files"] > 0, True)
         until("the stream without the option to fail", strict.exception)
         expect("expiry ends a stream without the option", "DELTA_SOURCE_IGNORE_DELETE" in str(strict.exception()), True)
