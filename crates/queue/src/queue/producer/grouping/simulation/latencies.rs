@@ -11,7 +11,7 @@ use super::{MILLISECOND, SECOND, Worker, Workload};
 
 const MAX_SLOWDOWN: f64 = 1.1;
 
-/// The messages behind a p99 of a fixed workload.
+/// The messages behind a p99 of most fixed workloads.
 const SMALL_SAMPLE: usize = 5_000;
 /// The messages behind a p99 of a generated workload. A search through many workloads would
 /// otherwise find one in which the default was merely unlucky.
@@ -24,12 +24,7 @@ fn the_default_is_soon_as_fast_as_group_commit() {
     // Opening a producer takes about five intervals.
     let start = 15 * interval;
 
-    let by_default = workload.p99_from(start, SMALL_SAMPLE);
-    let turned_on = workload
-        .with_group_commit(true)
-        .p99_from(start, SMALL_SAMPLE);
-
-    assert!(by_default <= turned_on.mul_f64(1.25), "{by_default:?}");
+    assert_as_fast_as_group_commit(&workload, start, SMALL_SAMPLE);
 }
 
 #[test]
@@ -38,31 +33,32 @@ fn members_that_close_together_are_as_fast_as_group_commit() {
     let workload = Workload::on_s3(vec![Worker::steady(interval, 20); 24]);
     let start = 10 * interval;
 
-    let by_default = workload.p99_from(start, SMALL_SAMPLE);
-    let turned_on = workload
-        .with_group_commit(true)
-        .p99_from(start, SMALL_SAMPLE);
-
-    assert!(
-        by_default <= turned_on.mul_f64(1.25),
-        "{by_default:?} against {turned_on:?}"
-    );
+    assert_as_fast_as_group_commit(&workload, start, SMALL_SAMPLE);
 }
 
 #[test]
-fn members_that_close_one_by_one_do_not_slow_the_others() {
+fn members_that_close_one_by_one_are_as_fast_as_group_commit() {
     let interval = 100 * MILLISECOND;
     let mut workers = vec![Worker::steady(interval, 100); 16];
-    for (index, worker) in (0..).zip(&mut workers[..6]) {
-        worker.runs_for = 3 * SECOND + index * 1_020 * MILLISECOND;
+    let mut runs_for = 3 * SECOND;
+    for worker in &mut workers[..6] {
+        worker.runs_for = runs_for;
+        // The extra 20 ms make the next one close at another point of the interval.
+        runs_for += SECOND + 20 * MILLISECOND;
     }
     let workload = Workload::on_s3(workers);
     let start = 25 * interval;
 
-    let by_default = workload.p99_from(start, LARGE_SAMPLE);
+    assert_as_fast_as_group_commit(&workload, start, LARGE_SAMPLE);
+}
+
+/// Asserts that the default's p99 from `start` on is at most a quarter above that of group commit.
+#[track_caller]
+fn assert_as_fast_as_group_commit(workload: &Workload, start: Duration, min_messages: usize) {
+    let by_default = workload.p99_from(start, min_messages);
     let turned_on = workload
         .with_group_commit(true)
-        .p99_from(start, LARGE_SAMPLE);
+        .p99_from(start, min_messages);
 
     assert!(
         by_default <= turned_on.mul_f64(1.25),
