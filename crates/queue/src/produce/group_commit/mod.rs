@@ -311,8 +311,8 @@ impl GroupCommit {
             committer.give_way().await;
         }
 
-        // If there still is a leader, it no longer lists files as old as ours, or we are in a hurry.
-        // Then we don't wait for the files of others.
+        // A leader may remain if our files are too old for its LIST, or if `flush` or `close` has
+        // ended our wait. In both cases we commit without waiting for the files of others.
         let mut leads_with = None;
         if self.leader.is_none() && self.shares_commits() {
             leads_with = self.own.last().cloned();

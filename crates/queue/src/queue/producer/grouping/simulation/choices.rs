@@ -134,7 +134,8 @@ fn a_member_does_not_wait_for_the_group_to_flush_or_close() {
 
 #[test]
 fn a_member_closes_although_it_cannot_list_the_files_of_its_group() {
-    // The rules hold between two commits of the leader, which sends LISTs too.
+    // The leader sends a LIST at each whole second. The rules begin and end between two of those, so
+    // they affect only the member that closes.
     let refused = "method = 'LIST'\nafter = 30.3\nuntil = 30.8\naction = 'status'\nstatus = 403";
     let stalled = "method = 'LIST'\nafter = 30.3\nuntil = 30.8\naction = 'stall'";
     let mut workers = vec![Worker::steady(SECOND, 40); 4];
