@@ -26,6 +26,6 @@ assert producer.committed == 2'
 install --no-compile --constraint "$root/python/tests/requirements.txt" mypy pyarrow pytest \
   celery eventlet fastapi flask gevent gunicorn pandas polars uvicorn
 PATH=$work/venv/bin python -m mypy.stubtest s3mq._native
-# The other readers and writers of tables of rows.
-install --no-compile --constraint "$root/scripts/requirements.txt" deltalake duckdb duckdb-extension-delta duckdb-extension-httpfs
+# The other clients of the store and of its tables.
+install --no-compile --constraint "$root/scripts/requirements.txt" boto3 deltalake duckdb duckdb-extension-delta duckdb-extension-httpfs
 PATH=$work/venv/bin python -B -m pytest -p no:cacheprovider "$root/python/tests" "${@:2}"

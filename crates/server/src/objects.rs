@@ -127,19 +127,6 @@ pub(super) fn check_no_version(version: Option<&str>) -> S3Result<()> {
     }
 }
 
-/// Parses a header that has a condition on an ETag.
-pub(super) fn condition(
-    headers: &HeaderMap,
-    name: http::HeaderName,
-) -> S3Result<Option<ETagCondition>> {
-    let Some(value) = headers.get(name) else {
-        return Ok(None);
-    };
-    let condition = ETagCondition::parse_http_header(value.as_bytes())
-        .map_err(|error| s3_error!(error, InvalidArgument))?;
-    Ok(Some(condition))
-}
-
 pub(super) fn unreadable(error: impl std::fmt::Display) -> S3Error {
     tracing::warn!("an object cannot be read: {error}");
     s3_error!(InternalError, "The object cannot be read: {error}")

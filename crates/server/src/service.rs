@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use http::header::{IF_MATCH, IF_NONE_MATCH};
 use s3mq_seam::random;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::dto::*;
@@ -20,7 +19,7 @@ use super::faults::{IgnoreCondition, RacyCondition};
 use super::listing::{NameEncoding, Page, Position, Query, max_keys, page, rows};
 use super::multipart::{MAX_PARTS, Upload, UploadedPart, Uploads, select_parts};
 use super::objects::{
-    OpenObject, ReadConditions, check_no_version, condition, etag, receive, too_large, unreadable,
+    OpenObject, ReadConditions, check_no_version, etag, receive, too_large, unreadable,
 };
 use super::store::{Conditions, Store, failed, precondition_failed};
 
@@ -67,6 +66,10 @@ pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u6
     // whole file before it checks the signature.
     config.post_object_max_file_size = 0;
     config.form_max_fields_size = MAX_FORM_BYTES;
+    // `receive` enforces the server's own limit.
+    config.put_object_max_size = None;
+    // By default, boto3 presigns URLs with signature version 2.
+    config.enable_sig_v2 = true;
     let sessions = Sessions::default();
     let service = Service {
         sessions: sessions.clone(),
@@ -455,10 +458,10 @@ impl S3 for Service {
         mut request: S3Request<CopyObjectInput>,
     ) -> Answer<CopyObjectOutput> {
         if ignores_conditions(&request) {
-            request.headers.remove(IF_MATCH);
-            request.headers.remove(IF_NONE_MATCH);
+            request.input.if_match = None;
+            request.input.if_none_match = None;
         }
-        let S3Request { input, headers, .. } = request;
+        let input = request.input;
         let CopySource::Bucket {
             bucket: from_bucket,
             key: from_key,
@@ -500,11 +503,9 @@ impl S3 for Service {
             }
             _ => object.info.attributes.clone(),
         };
-        // `s3s` doesn't parse these two headers of a copy. Ignoring them would overwrite an object
-        // that must be kept.
         let conditions = Conditions {
-            if_match: condition(&headers, IF_MATCH)?,
-            if_none_match: condition(&headers, IF_NONE_MATCH)?,
+            if_match: input.if_match,
+            if_none_match: input.if_none_match,
         };
         let bucket = input.bucket;
         let key = input.key;
