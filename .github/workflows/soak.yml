@@ -56,6 +56,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-python@v6
       - run: scripts/soak/run.sh code-cost
 
   install-on-macos:

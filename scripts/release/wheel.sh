@@ -8,7 +8,7 @@ wheels=$(cd "$1" && pwd)
 cd "$(dirname "$0")/../.."
 # At a fixed path: PyO3 is compiled again for another Python.
 environment=target/wheel-venv
-[ -x $environment/bin/pip ] || python3 -m venv $environment
+[ -x $environment/bin/pip ] || "python$(cat .python-version)" -m venv $environment
 rm -f "$wheels"/s3mq-*.whl
 scripts/setup/build-into.sh target/wheel \
   $environment/bin/pip wheel --verbose --disable-pip-version-check --no-deps --wheel-dir "$wheels" . >&2
