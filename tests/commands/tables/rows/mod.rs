@@ -30,14 +30,14 @@ const EVERY_TYPE: [&str; 2] = [
 
 /// The same rows in Python, as the pyarrow table `every_type`.
 const EVERY_TYPE_IN_PYTHON: &str = r#"
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 every_type = pa.table({name: pa.array([value, None], kind) for name, kind, value in [
     ("flag", pa.bool_(), True), ("tiny", pa.int8(), -128), ("small", pa.int16(), 32767), ("int", pa.int32(), -2**31),
     ("long", pa.int64(), 2**53 + 1), ("single", pa.float32(), 0.1), ("double", pa.float64(), float("nan")),
     ("price", pa.decimal128(38, 10), Decimal("1234567890123456789012345678.0000000001")),
     ("text", pa.string(), "\U00020bb7\n"), ("bytes", pa.binary(), b"\x00\xff"), ("day", pa.date32(), date(9999, 12, 31)),
-    ("at", pa.timestamp("us", "UTC"), datetime(1969, 12, 31, 23, 59, 59, 999999, timezone.utc)),
+    ("at", pa.timestamp("us", "UTC"), datetime(1969, 12, 31, 23, 59, 59, 999999, UTC)),
     ("local", pa.timestamp("us"), datetime(2026, 3, 29, 2, 30)),
     ("address", pa.struct([("city", pa.string()), ("zip", pa.int32())]), {"city": "Oslo"}),
     ("items", pa.list_(pa.struct([("sku", pa.string()), ("count", pa.int64())])), [{"sku": "a", "count": 1}, None]),

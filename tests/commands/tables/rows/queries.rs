@@ -49,11 +49,11 @@ async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
     producer.close().await.unwrap();
 
     let checks = r#"
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from pyarrow.dataset import field
 dataset = DeltaTable(uri, storage_options=options).to_pyarrow_dataset()
-moment = datetime(2026, 1, 1, 0, 0, 0, 123400, timezone.utc)
+moment = datetime(2026, 1, 1, 0, 0, 0, 123400, UTC)
 for sql, expression, ids in [
     ("x > 5", field("x").is_nan(), [2]),
     ("x = 0", field("x") == 0.0, [3]),
@@ -80,7 +80,7 @@ print([len(list(dataset.get_fragments(field("id") >= first))) for first in (1, 6
 /// Defines `files`, pyarrow tables of random rows. They are short, so that their bounds are tight.
 const RANDOM_ROWS: &str = r#"
 import random, struct
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 random.seed(int(os.environ.get("S3MQ_SEED", "1")))
 def integer(bits):
@@ -105,7 +105,7 @@ COLUMNS = {
     "cents": (pa.decimal128(9, 2), decimal(9, 2)), "price": (pa.decimal128(38, 18), decimal(38, 18)),
     "text": (pa.string(), text), "bytes": (pa.binary(), lambda: random.randbytes(random.randrange(4))),
     "day": (pa.date32(), lambda: time().date()), "naive": (pa.timestamp("us"), time),
-    "moment": (pa.timestamp("us", "UTC"), lambda: time().replace(tzinfo=timezone.utc)),
+    "moment": (pa.timestamp("us", "UTC"), lambda: time().replace(tzinfo=UTC)),
     "address": (pa.struct([("zip", pa.int32())]), lambda: {"zip": maybe(integer(32))}),
     "items": (pa.list_(pa.float64()), lambda: [maybe(number("d")) for _ in range(random.randrange(3))]),
     "tags": (pa.map_(pa.string(), pa.string()), lambda: [(text(), maybe(text))][:random.randrange(2)]),
