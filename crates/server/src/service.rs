@@ -66,7 +66,7 @@ pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u6
     // whole file before it checks the signature.
     config.post_object_max_file_size = 0;
     config.form_max_fields_size = MAX_FORM_BYTES;
-    // `receive` enforces the server's own limit.
+    // `s3s` needs no limit on the size of an object, since the service enforces `max_object_bytes`.
     config.put_object_max_size = None;
     // By default, boto3 presigns URLs with signature version 2.
     config.enable_sig_v2 = true;
