@@ -7,7 +7,7 @@
 # from which an upgrade is tried; without it, the last release is built.
 set -euo pipefail
 
-LAST_RELEASE=64fdaa76
+LAST_RELEASE=aa9af0a1
 STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 
 all_steps() {
