@@ -390,6 +390,8 @@ fn count_rises(points: &[Commit], base: &Commit) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// A commit a second, each late by what `late` gives for its second.
@@ -411,10 +413,7 @@ mod tests {
         let growing = |second| 1.0 + 0.2 * second;
         assert_eq!(Lateness::trend(&[run(3, growing)], 1.0), Trend::Unknown);
         let trend = Lateness::trend(&[run(4, growing)], 1.0);
-        assert!(
-            matches!(trend, Trend::Growing { slope, .. } if (slope - 0.2).abs() < 1e-9),
-            "{trend:?}"
-        );
+        assert_matches!(trend, Trend::Growing { slope, .. } if (slope - 0.2).abs() < 1e-9);
         assert_eq!(Lateness::trend(&[run(4, |_| 3.0)], 1.0), Trend::Level);
     }
 
@@ -436,10 +435,7 @@ mod tests {
                 received,
             });
         }
-        assert!(matches!(
-            Lateness::trend(&[lateness], 1.0),
-            Trend::Growing { .. }
-        ));
+        assert_matches!(Lateness::trend(&[lateness], 1.0), Trend::Growing { .. });
     }
 
     #[test]
@@ -449,7 +445,7 @@ mod tests {
                 0.04 * second + if second < at { 0.0 } else { 8.0 }
             });
             let trend = Lateness::trend(&[stalled], 6.0);
-            assert!(matches!(trend, Trend::Growing { .. }), "at {at} s");
+            assert_matches!(trend, Trend::Growing { .. }, "at {at} s");
         }
     }
 
@@ -501,10 +497,7 @@ mod tests {
             }
         };
         let trend = Lateness::trend(&[run(30, late)], 3.0);
-        assert!(
-            matches!(trend, Trend::Growing { slope, .. } if (slope - 0.1).abs() < 1e-9),
-            "{trend:?}"
-        );
+        assert_matches!(trend, Trend::Growing { slope, .. } if (slope - 0.1).abs() < 1e-9);
     }
 
     #[test]
@@ -561,20 +554,17 @@ mod tests {
         );
         let behind = run(50_000, |second| 0.02 * second);
         assert!(behind.points.len() <= MAX_POINTS);
-        assert!(matches!(
+        assert_matches!(
             Lateness::trend(&[short, behind, level], 0.0),
             Trend::Growing { .. }
-        ));
+        );
     }
 
     #[test]
     fn a_climb_that_bends_is_growth_and_one_jump_is_no_climb() {
         let bent = run(60, |second| 2.0 + (0.5 * second).min(24.0 - 0.2 * second));
         assert!(bent.for_trend().climb().is_some());
-        assert!(matches!(
-            Lateness::trend(&[bent], 6.0),
-            Trend::Growing { .. }
-        ));
+        assert_matches!(Lateness::trend(&[bent], 6.0), Trend::Growing { .. });
         for jump in (2..60).map(f64::from) {
             for recovery in [0.0, 0.1] {
                 let late = |second| {

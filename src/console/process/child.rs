@@ -203,6 +203,8 @@ async fn forward_log(name: String, stderr: impl AsyncRead + Unpin) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[tokio::test]
@@ -213,7 +215,7 @@ mod tests {
             sender,
         )
         .await;
-        assert!(matches!(events.recv().await, Some(Ok(Event::Ready))));
+        assert_matches!(events.recv().await, Some(Ok(Event::Ready)));
         assert!(
             events
                 .recv()

@@ -1,5 +1,6 @@
 //! How each request about a table ends on a store that fails.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -108,8 +109,9 @@ async fn what_is_retryable_is_asked_until_the_stall_timeout() {
             Some(status) => format!("the store has answered nothing but status {status} for"),
         };
         for (what, error) in errors(&lake(Duration::from_millis(500), answer).await).await {
-            assert!(
-                matches!(error, CoreError::Stalled { seconds: 0.5.., .. }),
+            assert_matches!(
+                error,
+                CoreError::Stalled { seconds: 0.5.., .. },
                 "{what}: {error}"
             );
             assert!(error.to_string().starts_with(&said), "{what}: {error}");
@@ -135,7 +137,7 @@ async fn what_is_not_retryable_ends_at_once() {
             .write_entry(1, body.clone(), Uuid::nil())
             .await
             .unwrap();
-        assert!(matches!(refused, (Written::Refused(_), 1)), "{refused:?}");
+        assert_matches!(refused, (Written::Refused(_), 1));
 
         for error in [
             lake.read_entry(1).await.map(drop).unwrap_err(),
@@ -176,5 +178,5 @@ async fn one_request_that_fails_while_others_are_answered_ends_with_its_own_time
     });
     let error = lake.read_file(&Path::from("queue/part")).await.unwrap_err();
     others.abort();
-    assert!(matches!(error, CoreError::Request { .. }), "{error}");
+    assert_matches!(error, CoreError::Request { .. });
 }

@@ -1,5 +1,6 @@
 //! What the queue promises, tested on every store.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -227,7 +228,7 @@ async fn loses_one_file_and_goes_on(queue: &Queue) -> LostFile {
     assert_eq!(lost.rows, Some(10));
 
     let end = next_stamped(&mut consumer).await.unwrap();
-    assert!(matches!(end, Received::End(end) if end.count == 10));
+    assert_matches!(end, Received::End(end) if end.count == 10);
     assert_eq!(receive(&mut consumer, 1).await.of(2), whole_stream(1));
     lost
 }

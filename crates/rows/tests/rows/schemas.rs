@@ -1,5 +1,7 @@
 //! Schemas from Delta's JSON and from Arrow.
 
+use std::assert_matches;
+
 use arrow_schema::{DataType, Field, TimeUnit};
 use s3mq_rows::{ColumnMapping, MAX_DEPTH};
 
@@ -207,10 +209,7 @@ fn not_null_is_warned_of_only_where_spark_cannot_cope_with_it() {
         ),
     ] {
         let warnings = only(kind).warnings();
-        assert!(
-            matches!(&warnings[..], [warning] if warning.starts_with(start)),
-            "{warnings:?}"
-        );
+        assert_matches!(&warnings[..], [warning] if warning.starts_with(start));
     }
 
     let no_nulls = json!({"type": "array", "elementType": "long", "containsNull": false});

@@ -1,5 +1,6 @@
 //! Conditional writes, alone and in races.
 
+use std::assert_matches;
 use std::collections::HashSet;
 
 use aws_sdk_s3::primitives::ByteStream;
@@ -220,7 +221,7 @@ async fn object_store_creates_and_updates(s: &TestServer) {
         .put_opts(&key, "2".into(), create())
         .await
         .unwrap_err();
-    assert!(matches!(again, Error::AlreadyExists { .. }), "{again}");
+    assert_matches!(again, Error::AlreadyExists { .. });
 
     let update = |e_tag: &Option<String>| {
         PutOptions::from(PutMode::Update(UpdateVersion {
@@ -236,7 +237,7 @@ async fn object_store_creates_and_updates(s: &TestServer) {
         .put_opts(&key, "3".into(), update(&one.e_tag))
         .await
         .unwrap_err();
-    assert!(matches!(stale, Error::Precondition { .. }), "{stale}");
+    assert_matches!(stale, Error::Precondition { .. });
 
     store
         .put_opts(&key, "3".into(), update(&two.e_tag))

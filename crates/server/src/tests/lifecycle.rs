@@ -1,5 +1,6 @@
 //! Starting, stopping, and what a restart finds.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -156,10 +157,7 @@ async fn a_second_server_on_one_directory_is_refused() {
     let s = TestServer::on_disk().await;
     let path = s.dir.as_ref().unwrap().path().join("data");
     let second = Server::start(config(Some(&path))).await.unwrap_err();
-    assert!(
-        matches!(second, ServerError::DataDirInUse { .. }),
-        "{second}"
-    );
+    assert_matches!(second, ServerError::DataDirInUse { .. });
     s.put("key", "value").await;
     let s = s.restart().await;
     assert_eq!(s.get("key").await, Some(Bytes::from("value")));
@@ -173,20 +171,20 @@ async fn startup_errors_name_their_cause() {
         ..config(None)
     };
     let error = Server::start(taken).await.unwrap_err();
-    assert!(matches!(error, ServerError::AddressInUse { .. }), "{error}");
+    assert_matches!(error, ServerError::AddressInUse { .. });
     assert!(error.to_string().contains("--listen"), "{error}");
 
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
     let error = Server::start(config(Some(&file))).await.unwrap_err();
-    assert!(matches!(error, ServerError::DataDir { .. }), "{error}");
+    assert_matches!(error, ServerError::DataDir { .. });
     assert!(error.to_string().contains("--data-dir"), "{error}");
 
     fs::create_dir(dir.path().join("tmp")).unwrap();
     fs::write(dir.path().join("tmp/precious"), "").unwrap();
     let error = Server::start(config(Some(dir.path()))).await.unwrap_err();
-    assert!(matches!(error, ServerError::NotADataDir { .. }), "{error}");
+    assert_matches!(error, ServerError::NotADataDir { .. });
     assert!(dir.path().join("tmp/precious").exists());
 
     let bad = Config {
@@ -194,10 +192,7 @@ async fn startup_errors_name_their_cause() {
         ..config(None)
     };
     let error = Server::start(bad).await.unwrap_err();
-    assert!(
-        matches!(error, ServerError::InvalidBucket { .. }),
-        "{error}"
-    );
+    assert_matches!(error, ServerError::InvalidBucket { .. });
 }
 
 #[tokio::test]

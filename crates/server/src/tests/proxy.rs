@@ -1,6 +1,7 @@
 //! A proxy in front of a server, seen from clients of it. A proxy forwards only through real
 //! sockets, so the tests of its timeouts stop the clock.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -335,10 +336,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
             .await
             .unwrap_err();
 
-        assert!(
-            matches!(again, object_store::Error::AlreadyExists { .. }),
-            "{again}"
-        );
+        assert_matches!(again, object_store::Error::AlreadyExists { .. });
         assert_eq!(
             store.get(&key).await.unwrap().bytes().await.unwrap(),
             "value"

@@ -1,5 +1,7 @@
 //! A change that a plan or an answer recommends saves as much as they predict.
 
+use std::assert_matches;
+
 use super::tables::Bench;
 use crate::cost::Change;
 use crate::fixtures::plan_of;
@@ -117,14 +119,11 @@ fn a_longer_interval_saves_what_is_said_and_meets_the_objective() {
         "--commit-interval",
         with,
     );
-    assert!(
-        matches!(
-            change,
-            Change::LongerInterval {
-                commit_interval_ms: 1_000..1_400
-            }
-        ),
-        "{change:?}"
+    assert_matches!(
+        change,
+        Change::LongerInterval {
+            commit_interval_ms: 1_000..1_400
+        }
     );
 }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::data::stamps::ProducerStamps;
 
@@ -111,7 +113,7 @@ async fn versions_that_were_cleaned_away_have_no_file_that_is_younger() {
 
     group.own[0].stamps.sealed_us -= 6_000_000;
     let skipped = group.skipped(30);
-    assert!(matches!(skipped, Err(NotCommitted::Failed(error)) if error.is_of_a_commit()));
+    assert_matches!(skipped, Err(NotCommitted::Failed(error)) if error.is_of_a_commit());
 }
 
 #[s3mq_testkit::test]
@@ -122,7 +124,7 @@ async fn who_finds_its_file_committed_follows() {
     assert_eq!(committed(&group), [(1, 10)]);
 
     let passed = group.passed(9, &entry(&[origin(2, 0), origin(1, 10)]));
-    assert!(matches!(passed, Err(NotCommitted::Unneeded)));
+    assert_matches!(passed, Err(NotCommitted::Unneeded));
     assert_eq!(group.tip.get().version, 9);
     assert_eq!(group.leader, Some(origin(2, 0).by));
 

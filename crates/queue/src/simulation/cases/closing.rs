@@ -1,6 +1,8 @@
 //! A subscription that fails ends in time, and saves what was acknowledged. A producer ends in time
 //! beside a busy producer.
 
+use std::assert_matches;
+
 use super::*;
 
 const STALL_TIMEOUT: Duration = Duration::from_secs(6);
@@ -57,7 +59,7 @@ fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
             }
         };
 
-        assert!(matches!(error, CoreError::Stalled { .. }), "{error}");
+        assert_matches!(error, CoreError::Stalled { .. });
         let waited = since.elapsed();
         let expected = STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND;
         assert!(expected.contains(&waited), "{waited:?}");

@@ -11,6 +11,8 @@ mod outages;
 mod short_lives;
 mod strays;
 
+use std::assert_matches;
+
 use object_store::ObjectStoreExt;
 use serde_json::Value;
 
@@ -251,8 +253,9 @@ fn a_full_bucket_is_emptied() {
 
         let first_entry = world.lake.entry_key(0);
         let found = world.lake.store().objects().head(&first_entry).await;
-        assert!(
-            matches!(found, Err(object_store::Error::NotFound { .. })),
+        assert_matches!(
+            found,
+            Err(object_store::Error::NotFound { .. }),
             "the log isn't cleaned: {found:?}"
         );
 
@@ -349,10 +352,7 @@ fn expired_versions_without_messages_are_no_loss() {
             .unwrap();
         let next = subscription.receive(9).await.unwrap();
 
-        assert!(
-            matches!(&next, Delivery::Messages(next) if next.iter().next() == Some(b"<<<9>>>")),
-            "{next:?}"
-        );
+        assert_matches!(&next, Delivery::Messages(next) if next.iter().next() == Some(b"<<<9>>>"));
         subscription.close().await.unwrap();
     });
 }
@@ -562,7 +562,7 @@ fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
             .await
             .unwrap();
         let next = timeout(9 * SECOND, subscription.receive(1)).await;
-        assert!(matches!(next, Ok(Ok(Delivery::Removed(_)))), "{next:?}");
+        assert_matches!(next, Ok(Ok(Delivery::Removed(_))));
         subscription.close().await.unwrap();
     })
     .unwrap();
@@ -575,15 +575,12 @@ fn a_subscription_that_is_in_use_names_its_type() {
         let error = Subscription::open(&world.lake, name(), Default::default())
             .await
             .unwrap_err();
-        assert!(
-            matches!(
-                error,
-                CoreError::OtherType {
-                    existing: Shared,
-                    ..
-                }
-            ),
-            "{error}"
+        assert_matches!(
+            error,
+            CoreError::OtherType {
+                existing: Shared,
+                ..
+            }
         );
     })
     .unwrap();

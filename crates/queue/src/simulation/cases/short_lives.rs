@@ -1,6 +1,8 @@
 //! Processes that each live for less than a lease, as cron jobs do. They must take over the lease
 //! of a killed holder, and must leave a living holder's lease alone.
 
+use std::assert_matches;
+
 use super::*;
 use crate::table::key_forms::MAINTAINER;
 
@@ -157,10 +159,7 @@ fn a_living_consumer_keeps_its_lease_although_the_stores_nodes_disagree() {
             world.work().await;
             sleep(3 * SECOND + SECOND / 5).await;
             let second = Lease::take(world.lake.store(), "lease".into(), "second", SECOND).await;
-            assert!(
-                matches!(second, Err(CoreError::LeaseHeld { .. })),
-                "{second:?}"
-            );
+            assert_matches!(second, Err(CoreError::LeaseHeld { .. }));
         }
         world.collect();
         lease.release().await;
@@ -200,10 +199,7 @@ fn a_holder_whose_retries_have_ended_renews_soon_after_an_outage() {
             sleep(seconds * SECOND).await;
             world.bucket.lock().outage = None;
             let second = Lease::take(world.lake.store(), "lease".into(), "second", SECOND).await;
-            assert!(
-                matches!(second, Err(CoreError::LeaseHeld { .. })),
-                "{second:?}"
-            );
+            assert_matches!(second, Err(CoreError::LeaseHeld { .. }));
         }
     })
     .unwrap();

@@ -1,5 +1,7 @@
 //! Requests of a deleted table's writers that reach the next table.
 
+use std::assert_matches;
+
 use super::*;
 use crate::log::lake::Creator;
 use crate::table::live_files::{Order, live_files};
@@ -50,10 +52,7 @@ fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
-        assert!(matches!(
-            commit.await.unwrap(),
-            Err(CoreError::MadeAnew { .. })
-        ));
+        assert_matches!(commit.await.unwrap(), Err(CoreError::MadeAnew { .. }));
         assert!(world.bucket.lock().ledger.has_strayed);
         assert_eq!(world.versions(), [0, 1, 2]);
     })
@@ -154,10 +153,7 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
 
-        assert!(matches!(
-            stray.await.unwrap(),
-            Err(CoreError::MadeAnew { .. })
-        ));
+        assert_matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. }));
         for _ in 0..2 {
             let mut new = open_writer(&world.lake, options()).await;
             let found = new.read_progress(&["copy".to_owned()]).await;
@@ -200,10 +196,7 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
             sleep(5 * SECOND).await;
             connection.freeze(Frozen::No);
 
-            assert!(matches!(
-                stray.await.unwrap(),
-                Err(CoreError::MadeAnew { .. })
-            ));
+            assert_matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. }));
             let files = live_files(&lake, 2, Order::ByTime).await.unwrap();
             assert_eq!(files.len(), expected_files);
         });

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 fn minio(name: &str) -> Option<String> {
@@ -94,10 +96,7 @@ fn malformed_endpoints_are_refused_without_echoing_a_password() {
             ..Overrides::default()
         };
         let error = Config::resolve(Backend::Minio, &overrides, minio).unwrap_err();
-        assert!(
-            matches!(error, ConfigError::Endpoint { .. }),
-            "{endpoint}: {error}"
-        );
+        assert_matches!(error, ConfigError::Endpoint { .. }, "{endpoint}: {error}");
         assert!(!error.to_string().contains("hunter2"), "{error}");
     }
 }
@@ -132,18 +131,18 @@ fn certificates_are_for_https_and_authorities_have_to_be_some() {
     };
     let nothing = || Trust::Also((*b"no certificate").into());
 
-    assert!(matches!(
+    assert_matches!(
         resolve("http://h", Trust::Anyone),
         Err(ConfigError::NoCertificates(_))
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         resolve("http://h", nothing()),
         Err(ConfigError::NoCertificates(_))
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         resolve("https://h", nothing()),
         Err(ConfigError::Authorities(_))
-    ));
+    );
 
     let insecure = resolve("https://h", Trust::Anyone).unwrap();
     assert_eq!(

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -153,7 +154,7 @@ async fn a_request_that_failed_for_good_tells_its_attempts() {
         .unwrap_err();
 
     let failed = RequestFailed::among_causes(&error).unwrap();
-    assert!(matches!(error, Error::PermissionDenied { .. }), "{error}");
+    assert_matches!(error, Error::PermissionDenied { .. });
     assert_eq!(failed.attempts, 3);
     assert_eq!(given.load(Ordering::Relaxed), 3);
     assert!(!failed.is_retryable);
@@ -213,7 +214,7 @@ async fn a_gateways_404_is_retried_but_not_for_long_at_the_start() {
         .get_opts(&Path::from("a"), GetOptions::default())
         .await
         .unwrap_err();
-    assert!(matches!(error, Error::Generic { .. }), "{error}");
+    assert_matches!(error, Error::Generic { .. });
     assert!(error.to_string().contains("gateway"), "{error}");
     assert!(
         !RequestFailed::among_causes(&error).unwrap().is_retryable,

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::tip::EarlierPut;
 use super::*;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
@@ -33,7 +35,7 @@ async fn commit_an_end(lake: &Lake) {
 /// Writes an entry without a committer, and asserts that the first PUT succeeds.
 async fn put_entry(lake: &Lake, version: u64, bytes: Bytes, commit_id: Uuid) {
     let (written, attempts) = lake.write_entry(version, bytes, commit_id).await.unwrap();
-    assert!(matches!(written, Written::Yes), "{version}: {written:?}");
+    assert_matches!(written, Written::Yes, "{version}: {written:?}");
     assert_eq!(attempts, 1, "version {version}");
 }
 
@@ -239,16 +241,13 @@ async fn a_refusal_is_final_and_names_the_version() {
     });
     let error = committer.commit(bytes, commit_id).await.unwrap_err();
 
-    assert!(
-        matches!(
-            error,
-            CoreError::Commit {
-                version: 2,
-                attempts: 1,
-                ..
-            }
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        CoreError::Commit {
+            version: 2,
+            attempts: 1,
+            ..
+        }
     );
     server.shutdown().await;
 }
@@ -375,16 +374,13 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
         .await
         .unwrap_err();
 
-    assert!(
-        matches!(
-            error,
-            CoreError::Commit {
-                version: 2,
-                attempts: 1,
-                ..
-            }
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        CoreError::Commit {
+            version: 2,
+            attempts: 1,
+            ..
+        }
     );
     assert!(error.to_string().contains("cleaned"), "{error}");
 }
@@ -503,9 +499,6 @@ async fn a_table_that_is_gone_gets_no_stray_version() {
     }
     let (commit_id, bytes) = entry();
     let error = committer.commit(bytes, commit_id).await.unwrap_err();
-    assert!(
-        matches!(error, CoreError::MadeAnew { known: 1, .. }),
-        "{error}"
-    );
+    assert_matches!(error, CoreError::MadeAnew { known: 1, .. });
     assert!(versions(&lake).await.is_empty());
 }

@@ -1,6 +1,7 @@
 //! Entries that can't be read, checkpoints that are stale or half-written, and what doesn't belong
 //! into a log.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use s3mq_queue::command::{CheckpointOptions, ProducerOptions, Received};
@@ -304,7 +305,7 @@ async fn no_checkpoint_is_made_that_nobody_asked_for(store: &TestStore) {
     let mut consumer = open_consumer(&queue).await;
     for _ in 0..110 {
         let received = next_stamped(&mut consumer).await.unwrap();
-        assert!(matches!(received, Received::Batch(_) | Received::End(_)));
+        assert_matches!(received, Received::Batch(_) | Received::End(_));
     }
     let entries: Vec<_> = (0..=110).map(|version| entry(&queue, version)).collect();
     assert_eq!(

@@ -1,5 +1,7 @@
 //! Readers that are held up while the log is cleaned.
 
+use std::assert_matches;
+
 use s3mq_queue::command::Received;
 use s3mq_queue::{ErrorKind, StartAt};
 
@@ -24,10 +26,7 @@ async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore)
     // While this batch is held, nothing after it is fetched; only the next entry with a file is
     // read ahead.
     let held = next_stamped_batch(&mut slow).await;
-    assert!(matches!(
-        next_stamped(&mut slow).await,
-        Ok(Received::End(_))
-    ));
+    assert_matches!(next_stamped(&mut slow).await, Ok(Received::End(_)));
     // Wait until the consumer has read the versions 0 to 3.
     until(|| queue.discovery().polled + queue.discovery().notified >= 4).await;
 

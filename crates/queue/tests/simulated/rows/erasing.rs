@@ -1,5 +1,6 @@
 //! Rows that another client deletes from a queue.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use s3mq_queue::StartAt;
@@ -100,12 +101,9 @@ async fn acknowledged_rows_of_a_vacuumed_file_are_not_lost() {
         .await
         .unwrap()
         .unwrap_err();
-    assert!(
-        matches!(
-            error.loss(),
-            Some(s3mq_queue::Loss::File { messages: Some(1) })
-        ),
-        "{error}"
+    assert_matches!(
+        error.loss(),
+        Some(s3mq_queue::Loss::File { messages: Some(1) })
     );
 }
 

@@ -1,5 +1,7 @@
 //! What a subscription delivers again, what it reports as lost, and how its cursor moves.
 
+use std::assert_matches;
+
 use s3mq_queue::{Loss, Position};
 
 use super::*;
@@ -207,7 +209,7 @@ async fn versions_that_are_gone_are_said_once(store: &TestStore) {
     let mut subscription = open(&billing(&queue)).await;
     let gone = in_time(subscription.receive_batch(10)).await.unwrap_err();
     assert_error(&gone, ErrorKind::Lost, "versions 2 to 3 expired");
-    assert!(matches!(gone.loss(), Some(Loss::Versions(2))), "{gone:?}");
+    assert_matches!(gone.loss(), Some(Loss::Versions(2)));
     for number in 3..6 {
         let batch = next(&mut subscription, 10).await;
         assert_eq!(texts(&batch), numbered_batch(number));

@@ -1,5 +1,6 @@
 //! Whole deliveries, as the consumer role of a bench receives them.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use s3mq_queue::command::{Delivery, Messages, OpenSubscription, Start, SubscriptionOptions};
@@ -119,10 +120,7 @@ async fn versions_that_are_gone_are_a_delivery_and_are_counted() {
 
     let mut subscription = open(&lake, quick()).await.unwrap();
     let gone = in_time(subscription.receive(10)).await.unwrap();
-    assert!(
-        matches!(&gone, Delivery::Removed(versions) if *versions == (2..=3)),
-        "{gone:?}"
-    );
+    assert_matches!(&gone, Delivery::Removed(versions) if *versions == (2..=3));
     assert_eq!(texts(&next(&mut subscription, 1).await), ["3.0"]);
     assert_eq!(subscription.activity().removed_versions, 2);
 

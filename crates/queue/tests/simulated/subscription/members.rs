@@ -1,5 +1,6 @@
 //! Handlers and consumers that share the messages of a subscription.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -303,10 +304,7 @@ async fn every_member_says_what_it_lost(store: &TestStore) {
 
     // Neither member can know how many of the lost messages were its own.
     let error = in_time(first.receive()).await.unwrap_err();
-    assert!(
-        matches!(error.loss(), Some(Loss::File { messages: None })),
-        "{error}"
-    );
+    assert_matches!(error.loss(), Some(Loss::File { messages: None }));
     let (_dispatch, mut inboxes) = second.dispatch(1, 1);
     match in_time(inboxes[0].receive(1)).await.unwrap() {
         Delivery::Lost(file) => assert_eq!(file.rows, None),
