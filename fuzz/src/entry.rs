@@ -14,7 +14,7 @@ pub fn check(bytes: &[u8]) {
     };
     if let Some(expected) = paths(bytes) {
         // Before a name that looks like a URI there is a dot-segment, which changes nothing.
-        let name = |path: &str| path.strip_prefix("./").unwrap_or(path).to_owned();
+        let name = |path: &str| path.trim_prefix("./").to_owned();
         let is_same = entry
             .paths()
             .map(name)

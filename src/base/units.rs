@@ -240,7 +240,7 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let quantity = text.trim().strip_suffix("/s").unwrap_or(text);
+        let quantity = text.trim().trim_suffix("/s");
         let per_second = parse_quantity(quantity)
             .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?;
         Self::try_from(per_second)

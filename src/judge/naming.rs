@@ -104,7 +104,7 @@ enum Phrase {
 
 fn phrase(setting: &str, sweep: &Sweep) -> Phrase {
     let info = sweep.info();
-    let name = display_name(setting.strip_prefix("tags.").unwrap_or(setting));
+    let name = display_name(setting.trim_prefix("tags."));
     let value = match sweep.rates[0].settings().by_name().remove(setting) {
         Some(value) if value != "false" => value,
         _ => return Phrase::Unset(format!("no {name}")),

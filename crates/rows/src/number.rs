@@ -29,7 +29,7 @@ pub(crate) fn scaled(value: &Value<'_>, scale: u8) -> Option<i128> {
 /// Parses a decimal number, with or without a point and an exponent, and multiplies it by
 /// 10^`scale`; `None` unless the product is an integer that fits `i128`.
 pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
-    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['-', '+']);
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     if whole.is_empty() && fraction.is_empty() {

@@ -95,7 +95,7 @@ impl EarlierFiles {
     }
 
     fn place_in(&self, folder: &Path, file: &Path) -> PathBuf {
-        folder.join(file.strip_prefix(&self.output_dir).unwrap_or(file))
+        folder.join(file.trim_prefix(&self.output_dir))
     }
 
     /// The folder for the files. It gets a number if another command began in the same second.

@@ -103,7 +103,7 @@ impl Recorder {
     /// The index of a sweep in the record. A new sweep is added.
     fn index_of(&mut self, config: &Config) -> usize {
         let path = &config.output.output_dir;
-        let relative = path.strip_prefix(&self.output_dir).unwrap_or(path);
+        let relative = path.trim_prefix(&self.output_dir);
         let directory = relative.display().to_string();
         let sweeps = &mut self.record.sweeps;
         if let Some(index) = sweeps.iter().position(|sweep| sweep.directory == directory) {

@@ -129,7 +129,7 @@ impl QueueBuilder {
     /// | `ec2_metadata_disabled` | ignored beside fixed credentials |
     pub fn option(mut self, name: impl AsRef<str>, value: impl Into<String>) -> Self {
         let name = name.as_ref().to_ascii_lowercase();
-        let name = name.strip_prefix("aws_").unwrap_or(&name);
+        let name = name.trim_prefix("aws_");
         self.options.insert(name.to_owned(), value.into());
         self
     }

@@ -116,7 +116,7 @@ fn locate(
     let Some(url) = descriptor.absolute_path(&Url::parse(ROOT)?)? else {
         return Ok((descriptor, None));
     };
-    let path = decode_path(url.as_str().strip_prefix(ROOT).unwrap_or(url.as_str()))?;
+    let path = decode_path(url.as_str().trim_prefix(ROOT))?;
     let key = lake
         .data_key(&path)
         .map_err(|place| format!("it is {place}"))?;

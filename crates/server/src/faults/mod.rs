@@ -260,7 +260,7 @@ impl RequestSummary {
     /// Extracts the method and the key from a path-style request (`/BUCKET/KEY`).
     fn new(request: &Request<Body>) -> Self {
         let path = request.uri().path();
-        let path = path.strip_prefix('/').unwrap_or(path);
+        let path = path.trim_prefix('/');
         let key = path.split_once('/').map_or("", |(_, key)| key);
         let is_listing = request.method() == Method::GET && key.is_empty();
         if is_listing {

@@ -331,8 +331,8 @@ impl Splitter {
 /// A line without its LF or CRLF.
 #[inline]
 fn without_line_ending(raw_line: &[u8]) -> &[u8] {
-    let line = raw_line.strip_suffix(b"\n").unwrap_or(raw_line);
-    line.strip_suffix(b"\r").unwrap_or(line)
+    let line = raw_line.trim_suffix(b"\n");
+    line.trim_suffix(b"\r")
 }
 
 #[cfg(test)]

@@ -73,7 +73,7 @@ impl RateFile {
     pub(crate) fn new(path: PathBuf) -> Option<Self> {
         let name = name_of(&path);
         let is_partial = name.ends_with(".partial");
-        let name = name.strip_suffix(".partial").unwrap_or(name);
+        let name = name.trim_suffix(".partial");
 
         let &(ending, signature) = RATE_FILES
             .iter()

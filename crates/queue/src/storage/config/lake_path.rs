@@ -59,8 +59,8 @@ impl FromStr for Prefix {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let shown = printable(text);
-        let trimmed = text.strip_suffix('/').unwrap_or(text);
-        let trimmed = trimmed.strip_prefix('/').unwrap_or(trimmed);
+        let trimmed = text.trim_suffix('/');
+        let trimmed = trimmed.trim_prefix('/');
         if trimmed.is_empty() {
             return Err("is empty; it must name a place below the bucket".to_owned());
         }
