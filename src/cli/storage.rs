@@ -1,6 +1,5 @@
 //! The flags and environment variables that choose the store.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -250,7 +249,7 @@ impl StorageArgs {
     fn trust(&self) -> Result<Trust, Failure> {
         match &self.ca_cert {
             Some(path) => given_file::read("--ca-cert", path, |pem| {
-                Ok::<_, Infallible>(Trust::Also(pem.as_bytes().into()))
+                Ok::<_, !>(Trust::Also(pem.as_bytes().into()))
             }),
             None if self.insecure => Ok(Trust::Anyone),
             None => Ok(Trust::System),

@@ -2,7 +2,6 @@
 
 mod role;
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -75,7 +74,7 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 async fn serve(listener: TcpListener, page: impl Fn() -> String + Clone + Send + 'static) {
     let service = service_fn(move |request: Request<_>| {
         let response = respond(request.uri().path(), &page);
-        async { Ok::<_, Infallible>(response) }
+        async { Ok::<_, !>(response) }
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new());

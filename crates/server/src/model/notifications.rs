@@ -1,6 +1,5 @@
 //! MinIO's stream of notifications, with the key and the size of each object that a PUT writes.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -88,7 +87,7 @@ impl Notifications {
         let lines = futures::stream::unfold(subscriber, |mut subscriber| async move {
             let line = subscriber.next_line().await? + "\n";
             let frame = Frame::data(Bytes::from(line));
-            Some((Ok::<_, Infallible>(frame), subscriber))
+            Some((Ok::<_, !>(frame), subscriber))
         });
         let mut answer = HttpResponse::new(Body::http_body_unsync(StreamBody::new(lines)));
         answer

@@ -6,7 +6,6 @@
 //! lost, duplicated or late, the next write repairs it.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -127,11 +126,7 @@ pub(super) fn open<T: DeserializeOwned + Send + 'static>(
 }
 
 /// Writes our envelope at each heartbeat and for each urgent message, until a write fails.
-async fn write_envelopes(
-    run: &RunPrefix,
-    name: &str,
-    outbox: &Outbox,
-) -> Result<Infallible, Failure> {
+async fn write_envelopes(run: &RunPrefix, name: &str, outbox: &Outbox) -> Result<!, Failure> {
     loop {
         tokio::select! {
             biased;
@@ -151,7 +146,7 @@ async fn read_envelopes<T: DeserializeOwned>(
     peer: &str,
     outbox: &Outbox,
     deliver: &mpsc::UnboundedSender<Result<T, Failure>>,
-) -> Result<Infallible, Failure> {
+) -> Result<!, Failure> {
     let mut heartbeat = HeartbeatMonitor::default();
     loop {
         let theirs: Envelope = retry_if_hung(run, || run.poll(name))

@@ -4,7 +4,6 @@
 //! The message timeout is checked only between two epochs. During an epoch, messages keep waiting
 //! until a request times out, which ends the epoch.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -208,7 +207,7 @@ impl Shared {
 
     /// Closes each batch that is still open `delay` after its interval. This loop also reads the
     /// running time regularly, since a long gap between two readings counts as a freeze.
-    async fn close_overdue_batches(&self, delay: Duration) -> Infallible {
+    async fn close_overdue_batches(&self, delay: Duration) -> ! {
         loop {
             sleep(LOOK_INTERVAL).await;
             let mut state = self.state.lock();
