@@ -96,7 +96,6 @@ impl From<Error> for Failure {
 
 impl Health for Log {}
 
-#[async_trait]
 impl Topic for Log {
     type Sender = Writer;
     type Batch = Numbered;
@@ -140,7 +139,6 @@ pub(crate) struct Writer {
     sent: watch::Sender<u64>,
 }
 
-#[async_trait]
 impl Sender for Writer {
     type Error = Error;
 

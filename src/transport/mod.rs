@@ -85,7 +85,6 @@ pub(crate) type ReceiverOf<T> =
     Box<dyn Receiver<Batch = <T as Topic>::Batch, Error = <T as Topic>::Error>>;
 
 /// A Delta table or a Kafka topic, on which a role opens a sender or a receiver.
-#[async_trait]
 pub(crate) trait Topic: Send + Sync {
     type Sender: Sender<Error: Into<Failure>>;
     type Batch: Delivery;
@@ -94,15 +93,18 @@ pub(crate) trait Topic: Send + Sync {
 
     /// Opens a sender and connects it, so that connecting isn't part of the first message's
     /// latency.
-    async fn sender(&self, settings: &ProducerSettings) -> Result<Self::Sender, Failure>;
+    fn sender(
+        &self,
+        settings: &ProducerSettings,
+    ) -> impl Future<Output = Result<Self::Sender, Failure>> + Send;
 
     /// Connects, and reports [`Event::Ready`] as soon as producers may start.
-    async fn receiver(
+    fn receiver(
         &self,
         settings: &ConsumerSettings,
         stop: &CancellationToken,
         report: Report<'_>,
-    ) -> Result<ReceiverOf<Self>, Failure>;
+    ) -> impl Future<Output = Result<ReceiverOf<Self>, Failure>> + Send;
 }
 
 /// Reports the outages, backlog and throttling that a role's client has observed. The default

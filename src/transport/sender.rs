@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::sync::watch;
 
 use super::{Appended, Batch, Health, Traffic};
@@ -13,7 +12,6 @@ use crate::results::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
 
 /// Sends the batches of one producer in order, numbers their messages, and marks the end of their
 /// stream.
-#[async_trait]
 pub(crate) trait Sender: Send {
     type Error: Send;
 
@@ -33,13 +31,13 @@ pub(crate) trait Sender: Send {
     }
 
     /// Enqueues a batch. This waits only under backpressure, and not for the acknowledgement.
-    async fn send(&mut self, batch: Batch) -> Result<(), Self::Error>;
+    fn send(&mut self, batch: Batch) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
     /// Takes the commit durations and events that have accumulated since the previous call.
     fn acknowledged(&mut self) -> Acknowledged;
 
     /// Ends the stream, and waits until everything is acknowledged.
-    async fn finish(&mut self) -> Result<(), Self::Error>;
+    fn finish(&mut self) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
     /// Returns the final statistics. They count the acknowledged messages, even if the stream
     /// wasn't finished.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -63,7 +62,6 @@ impl TableSender {
     }
 }
 
-#[async_trait]
 impl Sender for TableSender {
     type Error = Error;
 

@@ -1,6 +1,5 @@
 //! Implements [`Topic`] for a Delta table.
 
-use async_trait::async_trait;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -124,7 +123,6 @@ fn consumer_options(settings: &ConsumerSettings, start: Start) -> command::Consu
     options
 }
 
-#[async_trait]
 impl Topic for Table {
     type Sender = TableSender;
     type Batch = Rows;

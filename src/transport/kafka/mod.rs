@@ -28,7 +28,6 @@ mod writer;
 
 use std::io;
 
-use async_trait::async_trait;
 use rdkafka::admin::ResourceSpecifier;
 use tokio_util::sync::CancellationToken;
 
@@ -171,7 +170,6 @@ pub(crate) struct KafkaTopic {
     address: Address,
 }
 
-#[async_trait]
 impl Topic for KafkaTopic {
     type Sender = TopicSender;
     type Batch = record::Records;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use rdkafka::ClientConfig;
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::producer::Producer;
@@ -271,7 +270,6 @@ impl Health for TopicSender {
     }
 }
 
-#[async_trait]
 impl Sender for TopicSender {
     type Error = Failure;
     const LINGERS: bool = true;
