@@ -23,9 +23,9 @@ jobs:
       # This binary has its OpenSSL in it. The extension uses none.
       S3MQ_WHEEL_COMMAND: target/dist/s3mq
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@1.100
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
       - run: scripts/release/build.sh
       - name: Build the wheel, on an old glibc
         if: runner.os == 'Linux'
@@ -41,7 +41,7 @@ jobs:
         run: scripts/release/wheel.sh target/wheels
       - run: scripts/checks/test-python.sh target/wheels/*.whl
       - run: scripts/release/pack.sh "s3mq-$GITHUB_REF_NAME-${{ matrix.name }}"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}
           path: target/dist/upload/
@@ -52,7 +52,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - env:

@@ -11,7 +11,7 @@ jobs:
     outputs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - id: list
         run: echo "steps=$(scripts/soak/run.sh --list | jq -Rcn '[inputs]')" >> "$GITHUB_OUTPUT"
 
@@ -26,21 +26,21 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # Some steps build the last release.
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@1.100
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: actions/setup-python@v6
-      - uses: actions/setup-java@v5
+      - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/setup-python@v7
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25
       - run: scripts/setup/user-namespaces.sh
       - run: scripts/soak/run.sh ${{ matrix.step }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failed-${{ matrix.step }}
           path: |
@@ -55,15 +55,15 @@ jobs:
     container: rust:1.100.1-bookworm
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
       - run: scripts/soak/run.sh code-cost
 
   install-on-macos:
     runs-on: macos-15
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@1.100

@@ -24,7 +24,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v6
         id: cache
         with:
           path: ~/.cargo/bin/s3mq
@@ -36,15 +36,15 @@ jobs:
         if: steps.cache.outputs.cache-hit != 'true'
         run: cargo install --git https://github.com/OWNER/s3mq --rev "$REVISION" --locked s3mq
       # The binary is saved before the benches, so that a failed bench doesn't cost another build.
-      - uses: actions/cache/save@v4
+      - uses: actions/cache/save@v6
         if: steps.cache.outputs.cache-hit != 'true'
         with:
           path: ~/.cargo/bin/s3mq
           key: ${{ steps.cache.outputs.cache-primary-key }}
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         if: github.event_name == 'pull_request'
         with: { path: after }
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         if: github.event_name == 'pull_request'
         with: { path: before, ref: "${{ github.base_ref }}" }
       - name: Five runs on each store
@@ -70,6 +70,6 @@ jobs:
         run: |
           { echo '```'; s3mq compare results/before results/after; echo '```'; } >> "$GITHUB_STEP_SUMMARY"
           s3mq compare results/before results/after --fail-on 'p99>10%'
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() && steps.benches.outcome != 'skipped' }}
         with: { name: "results-${{ github.run_attempt }}", path: results }
