@@ -27,7 +27,8 @@ mod values;
 // Linked only for the features that it asks of other crates.
 use s3mq_features as _;
 
-#[pyo3::pymodule]
+// No test runs the module on a Python without the GIL.
+#[pyo3::pymodule(gil_used = true)]
 mod _native {
     #[pymodule_export]
     use super::{
