@@ -3,7 +3,7 @@
 #
 # usage: scripts/checks/lint-python.sh VIRTUAL_ENVIRONMENT
 set -euo pipefail
-python=$(scripts/setup/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}" ruff==0.17.8 \
+python=$(scripts/setup/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}" ruff==0.17.9 \
   --constraint python/tests/requirements.txt confluent-kafka fastapi maturin mypy pyarrow pytest types-PyYAML==6.0.12.20261230)
 "$python" -m ruff check --no-cache
 files=$("$python" -m ruff check --show-files | grep '\.pyi\?$' | grep -v "^$(pwd -P)/python/tests/")
