@@ -19,6 +19,10 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v3
       - uses: actions/setup-python@v7
+        with:
+          python-version: |
+            3.15
+            3.14
       - uses: actions/setup-java@v6
         with:
           distribution: temurin

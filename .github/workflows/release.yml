@@ -26,6 +26,10 @@ jobs:
       - uses: actions/checkout@v7
       - uses: dtolnay/rust-toolchain@1.100
       - uses: actions/setup-python@v7
+        with:
+          python-version: |
+            3.15
+            3.14
       - run: scripts/release/build.sh
       - name: Build the wheel, on an old glibc
         if: runner.os == 'Linux'

@@ -33,6 +33,10 @@ jobs:
       - uses: dtolnay/rust-toolchain@1.100
       - uses: mamba-org/setup-micromamba@v3
       - uses: actions/setup-python@v7
+        with:
+          python-version: |
+            3.15
+            3.14
       - uses: actions/setup-java@v6
         with:
           distribution: temurin

@@ -150,6 +150,7 @@ def test_every_type_comes_back_as_it_was_sent_by_every_way(store: Store, queue: 
     assert exactly(rows(copy, len(sent))) == exactly(sent)
 
 
+@pytest.mark.duckdb_delta
 def test_others_read_every_type(store: Store, queue: s3mq.Queue, sql: duckdb.DuckDBPyConnection) -> None:
     sent = random_rows(seed=2, count=200)
     with queue.producer(schema=EVERY_TYPE) as producer:
@@ -169,6 +170,7 @@ def test_every_type_of_another_writer_is_read(store: Store, queue: s3mq.Queue) -
     assert [repr(row) for row in rows(queue, len(written))] == [repr(row) for row in written]
 
 
+@pytest.mark.duckdb_delta
 def test_no_reader_skips_a_row_that_matches(store: Store, queue: s3mq.Queue, sql: duckdb.DuckDBPyConnection) -> None:
     sent = random_rows(seed=4, count=12)
     with queue.producer(schema=EVERY_TYPE, commit_interval=NEVER) as producer:
