@@ -4,8 +4,6 @@
 //! sysinfo, and serves macOS; on Linux the tests run against both. A function returns `None` for a
 //! value that the system doesn't report.
 
-#[cfg(all(target_os = "linux", not(feature = "portable")))]
-mod linux;
 #[cfg_attr(
     target_os = "linux",
     allow(
@@ -25,15 +23,22 @@ use std::collections::BTreeMap;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sysinfo::{CpuRefreshKind, System};
 
-#[cfg(all(target_os = "linux", not(feature = "portable")))]
-pub use linux::*;
-#[cfg(any(not(target_os = "linux"), feature = "portable"))]
-pub use portable::*;
 pub use reader::{Reader, Unread};
 pub use stdio::Stream;
 
-/// Whether the portable fallbacks are in use.
-pub const IS_PORTABLE: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));
+cfg_select! {
+    all(target_os = "linux", not(feature = "portable")) => {
+        mod linux;
+        pub use linux::*;
+        /// Whether the portable fallbacks are in use.
+        pub const IS_PORTABLE: bool = false;
+    }
+    _ => {
+        pub use portable::*;
+        /// Whether the portable fallbacks are in use.
+        pub const IS_PORTABLE: bool = true;
+    }
+}
 
 /// The name of this host.
 pub fn host_name() -> Option<String> {
