@@ -5,9 +5,11 @@ use std::time::Duration;
 use crate::base::measure::{Bounds, CommitHistory, Integrity, Latencies, Percentiles};
 use crate::base::units::Rate;
 use crate::cost::plan::{Plan, RatePlan};
+use crate::cost::{Stored, Traffic};
 use crate::judge::{Kind, ResultSet, Run, Sweep};
 use crate::report::answer::Answer;
-use crate::results::cost::Cost;
+use crate::results::cost::bill::Loads;
+use crate::results::cost::{Cost, Load};
 use crate::results::events::{
     Consumed, ConsumerSummary, PauseSummary, Produced, ProducerEpoch, ProducerSummary, Requests,
 };
@@ -29,6 +31,32 @@ impl Default for Integrity<ProducerEpoch> {
     }
 }
 
+/// The cost of a producer and of a `consumer`'s requests, and of an idle consumer that polls once
+/// every `idle_pause`.
+pub(crate) fn counted_cost(
+    prices: &Prices,
+    producer: &ProducerSummary,
+    consumer: &Requests,
+    idle_pause: Duration,
+) -> Cost {
+    let seconds = producer.sending_seconds.max(1e-9);
+    let traffic = Traffic {
+        loads: Loads {
+            commits: Load::per_second(&producer.running_requests, seconds)
+                + Load::per_second(&producer.checkpoint_requests, seconds),
+            finding_commits: Load::per_second(consumer, seconds),
+            ..Loads::default()
+        },
+        messages: producer.committed as f64 / seconds,
+        files: Stored {
+            bytes: producer.file_bytes as f64 / seconds,
+            objects: 0.0,
+        },
+        ..Traffic::default()
+    };
+    traffic.cost(prices, None, idle_pause)
+}
+
 /// A collapsed rate, whose only planned message was never sent.
 pub(crate) fn nothing_measured() -> StepReport {
     let requests = Requests::default();
@@ -47,7 +75,7 @@ pub(crate) fn nothing_measured() -> StepReport {
             harness_bound: false,
             reasons: Vec::new(),
         },
-        cost: Cost::of(&prices, &producer, &requests, Duration::ZERO),
+        cost: counted_cost(&prices, &producer, &requests, Duration::ZERO),
         bill: None,
         causes: Vec::new(),
         lost_is_incomplete: false,

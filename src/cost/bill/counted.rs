@@ -91,36 +91,6 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
 }
 
 impl Cost {
-    /// The cost of a producer and of a `consumer`'s requests, and of an idle consumer that polls
-    /// once every `idle_pause`.
-    #[cfg(test)]
-    pub(crate) fn of(
-        prices: &Prices,
-        producer: &crate::results::events::ProducerSummary,
-        consumer: &crate::results::events::Requests,
-        idle_pause: Duration,
-    ) -> Self {
-        use crate::cost::Stored;
-        use crate::results::cost::bill::Loads;
-
-        let seconds = producer.sending_seconds.max(1e-9);
-        let traffic = Traffic {
-            loads: Loads {
-                commits: Load::per_second(&producer.running_requests, seconds)
-                    + Load::per_second(&producer.checkpoint_requests, seconds),
-                finding_commits: Load::per_second(consumer, seconds),
-                ..Loads::default()
-            },
-            messages: producer.committed as f64 / seconds,
-            files: Stored {
-                bytes: producer.file_bytes as f64 / seconds,
-                objects: 0.0,
-            },
-            ..Traffic::default()
-        };
-        traffic.cost(prices, None, idle_pause)
-    }
-
     /// Adds the requests of a consumer's subscription to the cost of an idle consumer. The array
     /// gives the PUTs, GETs and LISTs a second that the consumer sends even if no messages arrive.
     pub(crate) fn with_subscription(self, prices: &Prices, [puts, gets, lists]: [f64; 3]) -> Self {
@@ -164,7 +134,7 @@ impl Cost {
 mod tests {
     use super::*;
     use crate::cost::traffic::EntryReads;
-    use crate::fixtures::nothing_measured;
+    use crate::fixtures::{counted_cost, nothing_measured};
     use crate::results::cost::bill::Loads;
     use crate::results::events::{ProducerSummary, Purpose, Requests};
     use crate::spec::prices::PriceFile;
@@ -207,7 +177,7 @@ mod tests {
             (Purpose::DataGet, 10),
         ]);
         let cost_of =
-            |producer| Cost::of(&standard(), producer, &consumer, Duration::from_millis(10));
+            |producer| counted_cost(&standard(), producer, &consumer, Duration::from_millis(10));
 
         let cost = cost_of(&producer);
 
@@ -267,7 +237,7 @@ mod tests {
         let prices = Prices::named("own-machines=4x0.35").unwrap().unwrap();
         let sent = requests(&[(Purpose::DataPut, 1_000_000)]);
 
-        let cost = Cost::of(
+        let cost = counted_cost(
             &prices,
             &nothing_measured().producer,
             &sent,
