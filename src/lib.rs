@@ -23,3 +23,6 @@ mod run;
 mod spec;
 mod tools;
 mod transport;
+
+// Linked only for the features that it asks of other crates.
+use s3mq_features as _;
