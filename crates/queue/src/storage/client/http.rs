@@ -1,19 +1,10 @@
-//! Builds the HTTP clients for `object_store` and for the AWS SDK. Both connect to the endpoint
-//! directly, without the environment's proxies, and trust the same certificates.
-//!
-//! The SDK uses its own HTTP client where it can, because `just layers` measures that client. But
-//! that client can't skip the check of a certificate, so it is used only with the system's
-//! certificate authorities. Otherwise the SDK sends through the same kind of HTTP client as
-//! `object_store` ([`SdkAdapter`]).
+//! Builds the HTTP clients for `object_store` and for the AWS SDK. Both send through the same pool
+//! of connections, so they trust the same certificates, and neither uses the environment's proxies.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use aws_sdk_s3::primitives::SdkBody;
-use aws_smithy_http_client::proxy::ProxyConfig;
-use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
-use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
-use aws_smithy_http_client::{Builder, Connector};
 use aws_smithy_runtime_api::client::http::{
     HttpClient as SdkHttpClient, HttpConnector as SdkHttpConnector, HttpConnectorFuture,
     HttpConnectorSettings, SharedHttpClient, SharedHttpConnector,
@@ -28,7 +19,7 @@ use object_store::client::{HttpClient, HttpErrorKind};
 use super::http_settings::build;
 use super::pool::Pool;
 use super::transfer::timed;
-use crate::storage::config::{Config, Settings, Trust};
+use crate::storage::config::{Config, Settings};
 use crate::storage::error::StoreError;
 
 /// The simulation's HTTP client; `None` outside a simulation.
@@ -45,21 +36,13 @@ pub(in crate::storage) struct HttpClients {
 
 impl HttpClients {
     pub(in crate::storage) fn new(config: &Config) -> Result<Self, StoreError> {
-        if let Some(simulated) = simulated(Duration::MAX) {
-            let simulated = timed(simulated, config.request_timeout);
-            return Ok(Self {
-                for_queue: simulated.clone(),
-                for_sdk: SdkAdapter(simulated).into_shared(),
-            });
-        }
-        let pool = Pool::shared(config)?;
-        let for_sdk = match config.trust {
-            Trust::System => pool.sdk_client.get_or_init(|| sdk_client(config)).clone(),
-            Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
+        let client = match simulated(Duration::MAX) {
+            Some(simulated) => timed(simulated, config.request_timeout),
+            None => Pool::shared(config)?.client(),
         };
         Ok(Self {
-            for_queue: pool.client(),
-            for_sdk,
+            for_queue: client.clone(),
+            for_sdk: SdkAdapter(client).into_shared(),
         })
     }
 }
@@ -76,25 +59,6 @@ pub(in crate::storage) async fn stream_client(
     // Reading the system's certificates takes many milliseconds, which must not delay messages.
     let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;
     built.map_err(|error| StoreError::other(error.to_string()))?
-}
-
-/// The SDK's own HTTP client, without proxies.
-fn sdk_client(config: &Config) -> SharedHttpClient {
-    // Only TLS needs the system's certificates. Reading them takes much of a short command's time.
-    let trusted = TrustStore::empty().with_native_roots(!config.plain_http());
-    let tls = TlsContext::builder()
-        .with_trust_store(trusted)
-        .build()
-        .unwrap_or_default();
-    Builder::new().build_with_connector_fn(move |settings, components| {
-        let mut connector = Connector::builder()
-            .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
-            .tls_context(tls.clone());
-        connector.set_connector_settings(settings.cloned());
-        connector.set_sleep_impl(components.and_then(RuntimeComponents::sleep_impl));
-        connector.set_proxy_config(Some(ProxyConfig::disabled()));
-        connector.build()
-    })
 }
 
 /// Lets the SDK send through an HTTP client of `object_store`.

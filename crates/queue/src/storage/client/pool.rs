@@ -13,11 +13,10 @@
 //! runtime holds all shared permits. The reserved permits are divided into [`lane`]s, so that a
 //! commit or a lease never waits behind data files.
 
-use std::sync::{Arc, LazyLock, OnceLock, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use aws_smithy_runtime_api::client::http::SharedHttpClient;
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
@@ -94,8 +93,6 @@ pub(in crate::storage) struct Pool {
     /// The permits for bursts that this pool shares with the other pools.
     shared_permits: Arc<Semaphore>,
     reserved: [Semaphore; LANES],
-    /// The SDK's own HTTP client, which sends few requests.
-    pub(in crate::storage) sdk_client: OnceLock<SharedHttpClient>,
 }
 
 impl Pool {
@@ -140,7 +137,6 @@ impl Pool {
             burst: Default::default(),
             shared_permits,
             reserved: [RESERVED; LANES].map(Semaphore::new),
-            sdk_client: OnceLock::new(),
         })
     }
 

@@ -4,6 +4,9 @@
 //!
 //! Temporary credentials are renewed in the background, so that a renewal adds to no request's
 //! latency.
+//!
+//! The SDK fetches credentials with its own HTTP client. That client has each provider's timeouts
+//! and rules for proxies, while our clients reach only the store.
 
 mod login;
 
@@ -157,7 +160,7 @@ fn now() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_micros(s3mq_clock::wall_us().max(0) as u64)
 }
 
-/// Refuses values of headers that have control characters, because the signer panics on them.
+/// Refuses values of headers that have control characters, because no request could be signed with them.
 fn check_header_values(texts: &[&str]) -> Result<(), StoreError> {
     let problem = "the access key, session token or region contains a line break or control \
         character; remove it";
