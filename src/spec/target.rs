@@ -273,15 +273,6 @@ impl RunSpec {
         is_given.then_some(table.checkpoint_interval)
     }
 
-    /// The number of versions after which the client `deltalake` starts from a new checkpoint, or
-    /// without checkpoints from a newly loaded table.
-    pub(crate) fn upkeep_interval(&self) -> u64 {
-        match self.checkpoint_interval() {
-            0 => s3mq_queue::command::DELTALAKE_RELOAD_INTERVAL,
-            versions => versions,
-        }
-    }
-
     pub(crate) fn poll_policy(&self) -> PollPolicy {
         self.table()
             .map_or(PollPolicy::Adaptive, |table| table.poll)

@@ -85,25 +85,6 @@ fn the_library_writes_the_files_the_commits_and_the_checkpoints() {
     assert_eq!(produced["checkpoints"]["made"], checkpoints.len());
 }
 
-/// A table that is never loaded anew makes the library several times slower within minutes.
-#[test]
-fn the_producer_loads_its_table_anew_after_each_checkpoint() {
-    // Only a new load reads the checkpoint that has just been written.
-    let refusal = "[[rule]]\nmethod = 'GET'\nkey = '*.checkpoint.parquet'\naction = 'status'\n\
-                   status = 403";
-    let (_directory, path) = toml_file(refusal);
-    let store = Store::with(&format!("--faults {}", path.display()));
-    let producer = "producer --client deltalake --lake-path t --rate 100 --messages 1";
-
-    let finished = store.s3mq(producer).arg("--checkpoint-interval=3").run();
-
-    let has_warned = finished
-        .exits(0)
-        .stderr
-        .contains("loading a new one failed");
-    finished.check(has_warned, "it didn't try to load the table");
-}
-
 #[test]
 fn a_batch_is_committed_at_8_mib_and_grows_while_it_waits() {
     // The delay lets the second batch grow to several files.
@@ -113,8 +94,13 @@ fn a_batch_is_committed_at_8_mib_and_grows_while_it_waits() {
 
     let produced = store.s3mq(&command).run().exits(0).event("produced");
 
-    assert!(store.read("00001.json").contains(r#"\"numRecords\":83"#));
-    assert!(produced["files"].as_u64() >= Some(4), "{produced}");
+    // The first batch has 83 messages, of which 50 fill a file.
+    let first_commit = store.read("00001.json");
+    for rows in [50, 33] {
+        let count = format!(r#"\"numRecords\":{rows}"#);
+        assert!(first_commit.contains(&count), "{first_commit}");
+    }
+    assert!(produced["files"].as_u64() >= Some(7), "{produced}");
     for consumer in CLIENTS {
         let finished = consume(&store, consumer, "--lake-path t");
         assert_eq!(finished.exits(0).event("consumed")["received"], 300);
@@ -122,30 +108,23 @@ fn a_batch_is_committed_at_8_mib_and_grows_while_it_waits() {
 }
 
 #[test]
-fn a_commit_whose_connection_is_reset_is_made_once() {
-    for action in ["apply-then-reset", "reset"] {
+fn a_commit_that_is_sent_again_is_made_once() {
+    let faults = [
+        "action = 'reset'",
+        "action = 'apply-then-reset'",
+        "action = 'apply-then-status'\nstatus = 500",
+        "action = 'status'\nstatus = 409\ncode = 'ConditionalRequestConflict'",
+    ];
+    for fault in faults {
         // The first PUT creates the table.
-        let rule = format!("nth = [2]\naction = '{action}'");
-        let store = store_with_fault("*/_delta_log/*.json", &rule);
+        let store = store_with_fault("*/_delta_log/*.json", &format!("nth = [2]\n{fault}"));
 
-        let produced = produce(&store, "deltalake", "--lake-path t");
+        produce(&store, "deltalake", "--lake-path t");
 
-        let is_sent_again = action == "reset";
-        assert_eq!(produced["commit_retries"], u64::from(is_sent_again));
         let finished = consume(&store, "deltalake", "--lake-path t");
-        assert_eq!(finished.exits(0).event("consumed")["received"], 100);
+        let consumed = finished.exits(0).event("consumed");
+        assert_eq!(consumed["received"], 100, "{fault}");
     }
-}
-
-#[test]
-fn two_commits_that_meet_are_a_lost_race_for_the_library() {
-    let rule = "nth = [2]\naction = 'status'\nstatus = 409\ncode = 'ConditionalRequestConflict'";
-    let store = store_with_fault("*/_delta_log/*.json", rule);
-
-    let produced = produce(&store, "deltalake", "--lake-path t");
-
-    assert_eq!(produced["conflicts"], 1, "{produced}");
-    assert_eq!(produced["commit_retries"], 0, "{produced}");
 }
 
 #[test]
@@ -163,23 +142,16 @@ fn a_refused_upload_ends_the_producer_with_its_error() {
     }
 }
 
-/// `object_store` itself sends a PUT again after a 500.
 #[test]
-fn a_batch_that_the_library_commits_twice_is_reported_as_duplicates() {
-    // The first PUT creates the table.
-    let lost_answer = "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\nnth = [2]\n\
-                       action = 'apply-then-status'\nstatus = 500";
-    let (_directory, path) = toml_file(lost_answer);
+fn lost_answers_among_rival_producers_cause_no_duplicates() {
+    let lost_answers = "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\n\
+                        nth = [2, 3, 5, 8, 9]\naction = 'apply-then-status'\nstatus = 500";
+    let (_directory, path) = toml_file(lost_answers);
+    let bench = s3mq(&format!("{BENCH} --producers 3"));
 
-    let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
+    let finished = bench.arg("--faults").arg(&path).run();
 
-    let result = finished.exits(3).result(200)["result"].take();
-    assert_eq!(result["producer"]["committed"], 200);
-    let counts = &result["consumer"]["integrity"]["streams"][0];
-    assert_eq!(counts["lost"], 0, "{counts}");
-    assert!(counts["duplicated"].as_u64() > Some(0), "{counts}");
-    let reason = "commits a batch again";
-    finished.check(finished.stdout.contains(reason), reason);
+    assert_eq!(finished.exits(0).received("200"), 200);
 }
 
 #[test]

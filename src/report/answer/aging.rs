@@ -74,9 +74,8 @@ impl Findings {
             }
         }
         self.details.add(
-            "the producer writes checkpoints and loads its table anew in the background; a program \
-             that leaves checkpoints to its commits has a higher p99, and one that never loads \
-             its table anew slows down much sooner",
+            "the producer writes checkpoints in the background; a program that leaves them to its \
+             commits has a higher p99",
         );
         self.details.add(format!(
             "the latencies of {} and their confidence intervals hold only for a log of this \

@@ -5,7 +5,6 @@ use super::caveat::Caveat;
 use super::explain::Focus;
 use crate::report::answer::notes::losses;
 use crate::results::cause::Cause;
-use crate::spec::client::Client;
 
 impl Body {
     /// Reports a rate that lost, duplicated or reordered messages.
@@ -26,12 +25,6 @@ impl Body {
         let findings = &mut body.findings;
         for loss in losses(&run.measured) {
             findings.caveats.add(Caveat::Loss(loss));
-        }
-        if run.measured.client == Client::Deltalake && run.measured.consumer.has_only_duplicates() {
-            findings.reasons.add(
-                "deltalake commits a batch again if the store applies a commit but answers with an \
-                 error".to_owned(),
-            );
         }
 
         for cause in &run.assessment.causes {

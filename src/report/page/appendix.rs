@@ -1,6 +1,6 @@
 //! The folded sections at the end of the page. They have every fact that the page has left out.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::caption::Caption;
 use super::chart::Chart;
@@ -17,7 +17,7 @@ pub(super) fn appendix(
     answer: &Answer,
     percentiles: Option<&Chart>,
     caption: &Caption,
-) -> Markup {
+) -> Html {
     html! {
         h2 { "In detail" }
         (further_findings(results, answer))
@@ -33,7 +33,7 @@ pub(super) fn appendix(
     }
 }
 
-fn folded(title: &str, content: &Markup) -> Markup {
+fn folded(title: &str, content: &Html) -> Html {
     html! {
         details {
             summary { (title) }
@@ -43,7 +43,7 @@ fn folded(title: &str, content: &Markup) -> Markup {
 }
 
 /// The findings that the answer has no room for, and why each rate isn't sustained.
-fn further_findings(results: &ResultSet, answer: &Answer) -> Markup {
+fn further_findings(results: &ResultSet, answer: &Answer) -> Html {
     let sweeps = &results.sweeps;
     let mut findings = answer.sentences_beside_costs().report_only;
     for sweep in sweeps {
@@ -60,7 +60,7 @@ fn further_findings(results: &ResultSet, answer: &Answer) -> Markup {
     folded("Further findings", &list(&findings))
 }
 
-fn all_figures(results: &ResultSet, answer: &Answer) -> Markup {
+fn all_figures(results: &ResultSet, answer: &Answer) -> Html {
     let sweeps = &results.sweeps;
     let key_figures: Vec<_> = answer.figures.iter().map(ToString::to_string).collect();
     html! {
@@ -81,7 +81,7 @@ fn all_figures(results: &ResultSet, answer: &Answer) -> Markup {
     }
 }
 
-fn programs(examples: &ExamplePrograms) -> Markup {
+fn programs(examples: &ExamplePrograms) -> Html {
     html! {
         p { (prose(&examples.introduction)) }
         @for (language, program) in &examples.programs {
@@ -91,7 +91,7 @@ fn programs(examples: &ExamplePrograms) -> Markup {
     }
 }
 
-fn settings_and_method(results: &ResultSet) -> Markup {
+fn settings_and_method(results: &ResultSet) -> Html {
     let sweeps = &results.sweeps;
     html! {
         (list(&settings_lines(results)))
@@ -102,7 +102,7 @@ fn settings_and_method(results: &ResultSet) -> Markup {
     }
 }
 
-fn method() -> Markup {
+fn method() -> Html {
     html! {
         ul {
             li {

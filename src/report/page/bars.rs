@@ -2,7 +2,7 @@
 //!
 //! The parts of a bar have shades of their own, since the colours of lines stand for variants.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::axis::{Axis, Scale};
 use super::chart::{AxisUnit, Limit};
@@ -106,7 +106,7 @@ impl Bar {
 }
 
 impl BarChart {
-    pub(super) fn draw(&self) -> Markup {
+    pub(super) fn draw(&self) -> Html {
         let end = self.axis_end();
         html! {
             figure.bars {
@@ -143,7 +143,7 @@ impl BarChart {
         limits.fold(longest, f64::max)
     }
 
-    fn row(&self, bar: &Bar, end: f64) -> Markup {
+    fn row(&self, bar: &Bar, end: f64) -> Html {
         let shortening = bar.shortening(end);
         let width =
             |amount: f64| format!("width:{}", percent(shortening.drawn_length(amount), end));
@@ -177,7 +177,7 @@ impl BarChart {
         format!("{}: {amount}", self.part_names[part.index])
     }
 
-    fn axis(&self, end: f64) -> Markup {
+    fn axis(&self, end: f64) -> Html {
         html! {
             div.bar aria-hidden="true" {
                 div.ticks {
@@ -191,7 +191,7 @@ impl BarChart {
         }
     }
 
-    fn legend(&self, end: f64) -> Markup {
+    fn legend(&self, end: f64) -> Html {
         let parts = || self.bars.iter().flat_map(|bar| &bar.parts);
         html! {
             ul.legend {

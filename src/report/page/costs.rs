@@ -1,6 +1,6 @@
 //! The report's chart of the monthly cost, with Kafka's beside the store's.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::bars::{Bar, BarChart, Part};
 use super::chart::AxisUnit;
@@ -26,7 +26,7 @@ const MACHINES: usize = 3;
 const GIVEN: usize = 4;
 
 /// The section on the cost. Only a sustained rate has a cost, so the section may be empty.
-pub(super) fn section(results: &ResultSet) -> Markup {
+pub(super) fn section(results: &ResultSet) -> Html {
     let sweeps = &results.sweeps;
     let bars = all_bars(results);
     if bars.is_empty() {

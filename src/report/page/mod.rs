@@ -32,7 +32,7 @@ mod variants;
 use std::io;
 use std::path::PathBuf;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::findings::baseline_sections;
 use crate::judge::ResultSet;
@@ -83,8 +83,8 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
                     (appendix::appendix(results, answer, percentiles.as_ref(), &caption))
                 }
                 (footer())
-                script { (PreEscaped(include_str!("hover.js"))) }
-                script { (PreEscaped(include_str!("save.js"))) }
+                script { (Html::from_already_escaped_const(include_str!("hover.js"))) }
+                script { (Html::from_already_escaped_const(include_str!("save.js"))) }
             }
         }
     };
@@ -99,7 +99,7 @@ pub(crate) fn picture(results: &ResultSet, answer: &Answer) -> Result<String, Pa
     Ok(chart.picture(&Caption::new(results)))
 }
 
-fn head(headline: &str) -> Markup {
+fn head(headline: &str) -> Html {
     html! {
         head {
             meta charset="utf-8";
@@ -107,15 +107,15 @@ fn head(headline: &str) -> Markup {
             meta name="viewport" content="width=device-width, initial-scale=1";
             title { "s3mq: " (prose::plain(headline)) }
             style {
-                (PreEscaped(palette::variables_css()))
-                (PreEscaped(palette::dark_chart_css()))
-                (PreEscaped(include_str!("page.css")))
+                (Html::from_already_escaped(palette::variables_css()))
+                (Html::from_already_escaped(palette::dark_chart_css()))
+                (Html::from_already_escaped_const(include_str!("page.css")))
             }
         }
     }
 }
 
-fn baselines(results: &ResultSet) -> Markup {
+fn baselines(results: &ResultSet) -> Html {
     html! {
         @for section in baseline_sections(results) {
             h2 { (section.title) }
@@ -125,7 +125,7 @@ fn baselines(results: &ResultSet) -> Markup {
     }
 }
 
-fn footer() -> Markup {
+fn footer() -> Html {
     html! {
         footer {
             p {

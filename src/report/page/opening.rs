@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::prose::{list, prose};
 use super::tables::with_tone;
 use crate::judge::{Kind, ResultSet};
 use crate::report::answer::{Answer, Content, Detail, Table, Tone};
 
-pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
+pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Html) -> Html {
     let sentences = answer.sentences_beside_costs();
     let notes = results.sweeps.iter().flat_map(|sweep| &sweep.notes);
     html! {
@@ -31,7 +31,7 @@ pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> M
 }
 
 /// The headline, below a line that says what was measured.
-fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
+fn verdict(results: &ResultSet, answer: &Answer) -> Html {
     let kind = match results.kind {
         Kind::Sweep | Kind::Variants => "bench",
         Kind::Capacity(_) => "capacity",
@@ -61,7 +61,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
     }
 }
 
-fn answer_table(table: &Table) -> Markup {
+fn answer_table(table: &Table) -> Html {
     html! {
         div.scroll tabindex="0" role="region" aria-label="Answer" {
             table {
@@ -76,7 +76,7 @@ fn answer_table(table: &Table) -> Markup {
     }
 }
 
-fn header_row(table: &Table) -> Markup {
+fn header_row(table: &Table) -> Html {
     html! {
         tr {
             @for (index, column) in table.columns.iter().enumerate() {
@@ -93,7 +93,7 @@ fn header_row(table: &Table) -> Markup {
     }
 }
 
-fn body_row(table: &Table, row: usize) -> Markup {
+fn body_row(table: &Table, row: usize) -> Html {
     html! {
         tr {
             @for (index, cell) in table.rows[row].iter().enumerate() {

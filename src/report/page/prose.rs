@@ -1,9 +1,9 @@
 //! Sentences as HTML. An answer writes commands between backticks, as Markdown does.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// A text in which each part between two backticks is code.
-pub(super) fn prose(text: &str) -> Markup {
+pub(super) fn prose(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 {
@@ -16,7 +16,7 @@ pub(super) fn prose(text: &str) -> Markup {
 }
 
 /// A list of sentences; nothing if there are none.
-pub(super) fn list<'a>(sentences: impl IntoIterator<Item = &'a String>) -> Markup {
+pub(super) fn list<'a>(sentences: impl IntoIterator<Item = &'a String>) -> Html {
     let sentences: Vec<_> = sentences.into_iter().collect();
     html! {
         @if !sentences.is_empty() {

@@ -1,6 +1,6 @@
 //! The report's breakdown of latency by stage.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use strum::VariantArray;
 
 use super::axis::number;
@@ -39,7 +39,7 @@ const ABOUT_TABLE: &str = "\
     include the wait behind earlier batches.";
 
 /// The section on the stages. It is empty if no stage was measured.
-pub(super) fn section(results: &ResultSet) -> Markup {
+pub(super) fn section(results: &ResultSet) -> Html {
     if !results.sweeps.iter().flat_map(Sweep::runs).any(has_stages) {
         return html! {};
     }
@@ -58,7 +58,7 @@ pub(super) fn section(results: &ResultSet) -> Markup {
 }
 
 /// The mean time of every stage of every run. It is empty if no stage was measured.
-pub(super) fn table(sweeps: &[Sweep]) -> Markup {
+pub(super) fn table(sweeps: &[Sweep]) -> Html {
     if !sweeps.iter().flat_map(Sweep::runs).any(has_stages) {
         return html! {};
     }
@@ -156,7 +156,7 @@ fn parts(run: &Run) -> Vec<Part> {
     parts
 }
 
-fn header_row() -> Markup {
+fn header_row() -> Html {
     html! {
         tr {
             th scope="col" { "run" }
@@ -169,7 +169,7 @@ fn header_row() -> Markup {
     }
 }
 
-fn row(sweeps: &[Sweep], sweep: &Sweep, run: &Run) -> Markup {
+fn row(sweeps: &[Sweep], sweep: &Sweep, run: &Run) -> Html {
     let floor_ms = run.mean_floor_us().map(|us| number(us / 1e3));
     html! {
         tr {

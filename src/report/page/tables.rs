@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::prose::prose;
 use crate::base::units::grouped;
@@ -27,12 +27,12 @@ const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
 ];
 
 /// The figures of a comparison, each with its finding.
-pub(super) fn comparison(title: &str, figures: &[ComparedFigure]) -> Markup {
+pub(super) fn comparison(title: &str, figures: &[ComparedFigure]) -> Html {
     table(title, &comparison_rows(figures), &comparison_tones(figures))
 }
 
 /// A word for an outcome, with the colour and the mark of its tone.
-pub(super) fn with_tone(text: &str, tone: Option<Tone>) -> Markup {
+pub(super) fn with_tone(text: &str, tone: Option<Tone>) -> Html {
     html! {
         @if let Some(tone) = tone {
             span.outcome.(<&str>::from(tone)) { (text) }
@@ -43,7 +43,7 @@ pub(super) fn with_tone(text: &str, tone: Option<Tone>) -> Markup {
 }
 
 /// Renders the table that accounts for the messages of each run, such as lost or duplicated ones.
-pub(super) fn integrity(sweeps: &[Sweep]) -> Markup {
+pub(super) fn integrity(sweeps: &[Sweep]) -> Html {
     let mut rows = Vec::new();
     for sweep in sweeps {
         for run in sweep.runs() {
@@ -69,7 +69,7 @@ fn integrity_cells(step: &StepReport) -> Row {
 }
 
 /// A table with a row for each subscription. It covers only rates with several subscriptions.
-pub(super) fn subscriptions(sweeps: &[Sweep]) -> Markup {
+pub(super) fn subscriptions(sweeps: &[Sweep]) -> Html {
     let mut rows = Vec::new();
     for sweep in sweeps {
         for run in sweep
@@ -100,7 +100,7 @@ fn subscription_cells(summary: &ConsumerSummary) -> Row {
 }
 
 /// The requests of producers and consumers together, for each rate that used a store.
-pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
+pub(super) fn requests(sweeps: &[Sweep]) -> Html {
     let mut rows = Vec::new();
     for sweep in sweeps {
         for rate in sweep.rates.iter().filter(|rate| rate.measured.has_store()) {
@@ -137,7 +137,7 @@ fn request_cells(rate: &Run) -> Row {
 }
 
 /// The workers of each sweep's first rate, if it had any.
-pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
+pub(super) fn hosts(sweeps: &[Sweep]) -> Html {
     let mut rows = Vec::new();
     for sweep in sweeps {
         let Some(fleet) = &sweep.first().measured.fleet else {
@@ -162,7 +162,7 @@ pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
 }
 
 /// A table below its heading; nothing if it has no rows.
-fn titled(title: &str, rows: &[Row]) -> Markup {
+fn titled(title: &str, rows: &[Row]) -> Html {
     html! {
         @if !rows.is_empty() {
             h3 { (title) }
@@ -172,7 +172,7 @@ fn titled(title: &str, rows: &[Row]) -> Markup {
 }
 
 /// `tones` are those of the rows' last cells.
-fn table(title: &str, rows: &[Row], tones: &[Option<Tone>]) -> Markup {
+fn table(title: &str, rows: &[Row], tones: &[Option<Tone>]) -> Html {
     let names = rows.first().map(column_names).unwrap_or_default();
     html! {
         div.scroll tabindex="0" role="region" aria-label=(title) {
@@ -194,7 +194,7 @@ fn table(title: &str, rows: &[Row], tones: &[Option<Tone>]) -> Markup {
     }
 }
 
-fn body_row(row: &Row, last_tone: Option<Tone>) -> Markup {
+fn body_row(row: &Row, last_tone: Option<Tone>) -> Html {
     html! {
         tr {
             @for (column, (_, cell)) in row.iter().enumerate() {
@@ -215,7 +215,7 @@ type SweepSettings = BTreeMap<String, String>;
 
 /// The configuration of the sweeps. If there are several, the settings in which they differ come
 /// first.
-pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
+pub(super) fn configuration(sweeps: &[Sweep]) -> Html {
     let settings: Vec<_> = sweeps.iter().map(settings_of).collect();
     let names: BTreeSet<_> = settings.iter().flat_map(BTreeMap::keys).collect();
     let (differing, shared): (Vec<_>, Vec<_>) =
@@ -258,7 +258,7 @@ fn differs(settings: &[SweepSettings], name: &str) -> bool {
 }
 
 /// The row of one setting. A value that all sweeps share spans all their columns.
-fn setting_row(settings: &[SweepSettings], name: &str) -> Markup {
+fn setting_row(settings: &[SweepSettings], name: &str) -> Html {
     let value_in = |sweep: &SweepSettings| prose(sweep.get(name).map_or("", String::as_str));
     html! {
         tr {

@@ -1,6 +1,6 @@
 //! Latency and backlog over time.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::axis::{Scale, number};
 use super::caption::Caption;
@@ -27,7 +27,7 @@ const MIN_PLACES: usize = 150;
 
 /// The section with the latency of all runs over time, unless the page opens with it. The backlog
 /// follows if any run has fallen behind.
-pub(super) fn section(sweeps: &[Sweep], lead: LeadKind, caption: &Caption) -> Markup {
+pub(super) fn section(sweeps: &[Sweep], lead: LeadKind, caption: &Caption) -> Html {
     let timelines = Timelines::read(sweeps, ShownRates::All);
     for problem in &timelines.problems {
         eprint_warning(problem);
@@ -54,7 +54,7 @@ fn has_fallen_behind(run: &Run) -> bool {
 }
 
 /// The latency and the backlog of each rate. Sweeps that have the same rate share its charts.
-pub(super) fn each_run(sweeps: &[Sweep], caption: &Caption) -> Markup {
+pub(super) fn each_run(sweeps: &[Sweep], caption: &Caption) -> Html {
     let mut charts = Vec::new();
     for rate in all_rates(sweeps) {
         let timelines = Timelines::read(sweeps, ShownRates::Only(rate));

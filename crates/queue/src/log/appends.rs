@@ -9,8 +9,8 @@ use std::sync::{Arc, OnceLock};
 
 use delta_kernel::schema::SchemaRef;
 use delta_kernel::{
-    DeltaResult, DeltaResultIterator, EngineData, FileDataReadResultIterator, FileMeta,
-    FilteredEngineData, JsonHandler, PredicateRef,
+    EngineData, FileDataReadResultIterator, FileMeta, FileSize, FilteredEngineData, JsonHandler,
+    KernelResult, KernelResultIterator, PredicateRef,
 };
 use s3mq_seam::{block_on, scaled};
 use url::Url;
@@ -115,7 +115,7 @@ impl JsonHandler for AppendSkipper {
         files: &[FileMeta],
         schema: SchemaRef,
         predicate: Option<PredicateRef>,
-    ) -> DeltaResult<FileDataReadResultIterator> {
+    ) -> KernelResult<FileDataReadResultIterator> {
         let Some(versions) = descending_versions(files) else {
             return self.inner.read_json_files(files, schema, predicate);
         };
@@ -138,16 +138,16 @@ impl JsonHandler for AppendSkipper {
         &self,
         strings: Box<dyn EngineData>,
         schema: SchemaRef,
-    ) -> DeltaResult<Box<dyn EngineData>> {
+    ) -> KernelResult<Box<dyn EngineData>> {
         self.inner.parse_json(strings, schema)
     }
 
     fn write_json_file(
         &self,
         path: &Url,
-        data: DeltaResultIterator<'_, FilteredEngineData>,
+        data: Box<dyn KernelResultIterator<FilteredEngineData> + '_>,
         overwrite: bool,
-    ) -> DeltaResult<u64> {
+    ) -> KernelResult<FileSize> {
         self.inner.write_json_file(path, data, overwrite)
     }
 }

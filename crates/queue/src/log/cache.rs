@@ -75,6 +75,7 @@ fn answer(meta: ObjectMeta, range: Range<u64>, bytes: Bytes) -> GetResult {
         meta,
         range,
         attributes: Default::default(),
+        extensions: Default::default(),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
-use delta_kernel::{DeltaResult, Error};
+use delta_kernel::{KernelError, KernelResult};
 use delta_kernel_engine::executor::TaskExecutor;
 use delta_kernel_engine::{DefaultEngine, DefaultEngineBuilder};
 use futures::future::BoxFuture;
@@ -26,7 +26,7 @@ pub(crate) fn engine(lake: &Lake) -> DefaultEngine<OnThisThread> {
     // answers in order, so only about half of the GETs are in flight.
     let at_once =
         NonZero::new(2 * lake.store().max_backlog_gets()).unwrap_or(NonZero::<usize>::MIN);
-    let builder = DefaultEngineBuilder::new(lake.log().root_object_store(None));
+    let builder = DefaultEngineBuilder::new(lake.log().root_object_store());
     builder
         .with_buffer_size(at_once)
         .with_task_executor(executor)
@@ -59,13 +59,13 @@ impl TaskExecutor for OnThisThread {
         self.0.spawn(task);
     }
 
-    fn spawn_blocking<T, R>(&self, task: T) -> BoxFuture<'_, DeltaResult<R>>
+    fn spawn_blocking<T, R>(&self, task: T) -> BoxFuture<'_, KernelResult<R>>
     where
         T: FnOnce() -> R + Send + 'static,
         R: Send + 'static,
     {
         s3mq_seam::spawn_blocking(task)
-            .map_err(Error::join_failure)
+            .map_err(KernelError::join_failure)
             .boxed()
     }
 

@@ -5,14 +5,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use deltalake::DeltaResult;
-use deltalake::kernel::transaction::TransactionError;
-use deltalake::logstore::{CommitOrBytes, LogStoreRef};
+use deltalake_core::DeltaResult;
+use deltalake_core::kernel::transaction::TransactionError;
+use deltalake_core::logstore::{CommitOrBytes, CommitResponse, LogStoreRef};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::{Path, PathPart};
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
 use s3mq_clock::BootInstant;
-use uuid::Uuid;
 
 use super::damage::{CHECKPOINT_READS, CheckpointFile};
 use super::entries::ReadEntry;
@@ -121,14 +120,15 @@ impl Lake {
         &self,
         version: u64,
         entry: Bytes,
-        commit_id: Uuid,
     ) -> Result<(Written, u32), CoreError> {
         let entry = CommitOrBytes::LogBytes(entry);
-        let (written, attempts) =
-            counting_attempts(self.log().write_commit_entry(version, entry, commit_id)).await;
+        let committer = self.log().committer();
+        let (written, attempts) = counting_attempts(committer.commit(version, entry)).await;
         let written = match written {
-            Ok(()) => Written::Yes,
-            Err(TransactionError::VersionAlreadyExists(_)) => Written::Exists,
+            Ok(CommitResponse::Committed) => Written::Yes,
+            // A conflict, or an answer that a later delta-rs adds. The caller reads the entry, so
+            // both are safe.
+            Ok(_) => Written::Exists,
             Err(error) if is_retryable(&error) => {
                 let what = format!("PUT of version {version} of {}", self.describe());
                 return Err(self.failed(what, &error));

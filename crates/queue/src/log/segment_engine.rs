@@ -8,8 +8,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use delta_kernel::{
-    DeltaResult, Engine, EvaluationHandler, FileMeta, FileSlice, JsonHandler, ParquetHandler,
-    StorageHandler,
+    Engine, EvaluationHandler, FileMeta, FileSlice, JsonHandler, KernelResult,
+    KernelResultIterator, ParquetHandler, StorageHandler,
 };
 use s3mq_seam::block_on;
 use url::Url;
@@ -24,7 +24,7 @@ use super::segment::Segment;
 /// warns of a size of 0.
 const ENTRY_BYTES: u64 = 1;
 
-type Results<T> = Box<dyn Iterator<Item = DeltaResult<T>>>;
+type Results<T> = Box<dyn KernelResultIterator<T>>;
 
 /// The engine for building one snapshot.
 #[derive(Clone)]
@@ -92,34 +92,46 @@ fn list_segment(segment: Segment, start: Url, first_version: u64) -> Results<Fil
     Box::new(checkpoint.into_iter().chain(entries))
 }
 
+/// The `files` of a sorted listing that come before `end`.
+fn before(files: Results<FileMeta>, end: Option<Url>) -> Results<FileMeta> {
+    let Some(end) = end else {
+        return files;
+    };
+    Box::new(files.take_while(move |file| match file {
+        Ok(file) => file.location < end,
+        Err(_) => true,
+    }))
+}
+
 impl StorageHandler for SegmentEngine {
-    fn list_from(&self, start: &Url) -> DeltaResult<Results<FileMeta>> {
+    fn list_from(&self, start: &Url, end: Option<&Url>) -> KernelResult<Results<FileMeta>> {
         if let Some((_, name)) = start.path().rsplit_once('/')
             && let Some(first_version) = parse_version(name)
             && let Some(segment) = self.find_segment(first_version)
         {
-            return Ok(list_segment(segment, start.clone(), first_version));
+            let files = list_segment(segment, start.clone(), first_version);
+            return Ok(before(files, end.cloned()));
         }
-        self.inner.storage_handler().list_from(start)
+        self.inner.storage_handler().list_from(start, end)
     }
 
-    fn read_files(&self, files: Vec<FileSlice>) -> DeltaResult<Results<Bytes>> {
+    fn read_files(&self, files: Vec<FileSlice>) -> KernelResult<Results<Bytes>> {
         self.inner.storage_handler().read_files(files)
     }
 
-    fn copy_atomic(&self, from: &Url, to: &Url) -> DeltaResult<()> {
+    fn copy_atomic(&self, from: &Url, to: &Url) -> KernelResult<()> {
         self.inner.storage_handler().copy_atomic(from, to)
     }
 
-    fn put(&self, path: &Url, data: Bytes, overwrite: bool) -> DeltaResult<()> {
+    fn put(&self, path: &Url, data: Bytes, overwrite: bool) -> KernelResult<()> {
         self.inner.storage_handler().put(path, data, overwrite)
     }
 
-    fn head(&self, path: &Url) -> DeltaResult<FileMeta> {
+    fn head(&self, path: &Url) -> KernelResult<FileMeta> {
         self.inner.storage_handler().head(path)
     }
 
-    fn delete(&self, path: &Url) -> DeltaResult<()> {
+    fn delete(&self, path: &Url) -> KernelResult<()> {
         self.inner.storage_handler().delete(path)
     }
 }

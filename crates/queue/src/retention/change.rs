@@ -118,9 +118,7 @@ mod tests {
             let versions = lake.list_versions(None, usize::MAX).await.unwrap();
             let tip = *versions.last().unwrap();
             let mut committer = Committer::after(lake.clone(), tip, BootInstant::now());
-            lake.write_entry(tip + 1, Bytes::from(other), Uuid::new_v4())
-                .await
-                .unwrap();
+            lake.write_entry(tip + 1, Bytes::from(other)).await.unwrap();
 
             let expired = expire(&lake, &mut committer, &[&file], 0, 1).await;
 

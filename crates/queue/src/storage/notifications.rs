@@ -203,7 +203,9 @@ impl Store {
             .map_err(Ended::broken)?;
         let credentials = self.retrying.pages.credentials();
         let keys = credentials.get_credential().await.map_err(Ended::broken)?;
-        AwsAuthorizer::new(&keys, "s3", &config.region).authorize(&mut request, None);
+        AwsAuthorizer::new(&keys, "s3", &config.region)
+            .try_authorize(&mut request, None)
+            .map_err(Ended::broken)?;
         Ok(request)
     }
 

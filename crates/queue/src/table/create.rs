@@ -143,7 +143,7 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
     let timer = store.available_time();
     let mut backoff = Backoff(FIRST_PAUSE);
     loop {
-        let (written, _) = lake.write_entry(0, entry.clone(), commit_id).await?;
+        let (written, _) = lake.write_entry(0, entry.clone()).await?;
         let refusal = match written {
             Written::Yes => return Ok(()),
             Written::Exists => None,

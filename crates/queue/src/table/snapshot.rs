@@ -3,7 +3,7 @@
 
 use std::error::Error;
 
-use delta_kernel::{DeltaResult, Engine, Snapshot, SnapshotRef};
+use delta_kernel::{Engine, Snapshot, SnapshotRef};
 use s3mq_seam::block_on;
 
 use crate::error::CoreError;
@@ -126,7 +126,7 @@ fn engine_without(lake: &Lake, checkpoints: &[u64]) -> impl Engine {
 
 /// Builds a snapshot. If `_last_checkpoint` names a checkpoint that is missing or incomplete, the
 /// log is listed for another one.
-fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<TableSnapshot> {
+fn snapshot(lake: &Lake, version: Option<u64>) -> delta_kernel::Result<TableSnapshot> {
     let problem = match from_last_checkpoint(lake, version) {
         Err(problem) if !is_store_error(&problem) => problem,
         built => return built,
@@ -152,7 +152,7 @@ pub(super) fn is_store_error(error: &(dyn Error + 'static)) -> bool {
 
 /// Builds a snapshot without a listing if the log is long. If that fails, as it does at a gap, the
 /// log is listed after all.
-fn from_last_checkpoint(lake: &Lake, version: Option<u64>) -> DeltaResult<TableSnapshot> {
+fn from_last_checkpoint(lake: &Lake, version: Option<u64>) -> delta_kernel::Result<TableSnapshot> {
     let segment_engine = SegmentEngine::new(lake, version);
     let mut snapshot = match build(lake, version, &segment_engine) {
         Err(error) if segment_engine.has_skipped_listing() => {
@@ -174,7 +174,11 @@ fn from_last_checkpoint(lake: &Lake, version: Option<u64>) -> DeltaResult<TableS
     Ok(snapshot)
 }
 
-fn build(lake: &Lake, version: Option<u64>, engine: &dyn Engine) -> DeltaResult<TableSnapshot> {
+fn build(
+    lake: &Lake,
+    version: Option<u64>,
+    engine: &dyn Engine,
+) -> delta_kernel::Result<TableSnapshot> {
     let mut builder = Snapshot::builder_for(lake.log().root_url());
     if let Some(version) = version {
         builder = builder.at_version(version);

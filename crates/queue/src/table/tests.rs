@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use object_store::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use uuid::Uuid;
 
 use super::{create, open};
 use crate::error::CoreError;
@@ -60,7 +59,7 @@ async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
         ),
         (
             "PUT of an entry",
-            lake.write_entry(1, body.clone(), Uuid::nil())
+            lake.write_entry(1, body.clone())
                 .await
                 .map(drop)
                 .unwrap_err(),
@@ -133,10 +132,7 @@ async fn what_is_not_retryable_ends_at_once() {
         let lake = lake(PATIENT, answer).await;
         let body = Bytes::from_static(b"body");
 
-        let refused = lake
-            .write_entry(1, body.clone(), Uuid::nil())
-            .await
-            .unwrap();
+        let refused = lake.write_entry(1, body.clone()).await.unwrap();
         assert_matches!(refused, (Written::Refused(_), 1));
 
         for error in [

@@ -41,7 +41,7 @@ pub(super) fn data_type(kind: Kind, children: &[Arc<Field>]) -> DataType {
 /// Marks the field of a received column as JSON. The mark travels with each batch of the column.
 pub(super) fn as_json_field(field: &arrow_schema::Field) -> FieldRef {
     let metadata = [(settings::JSON.to_owned(), "true".to_owned())];
-    Arc::new(field.clone().with_metadata(metadata.into()))
+    Arc::new(field.clone().with_metadata(metadata))
 }
 
 #[inline]

@@ -72,7 +72,7 @@ fn mapped_columns_go_by_id_or_physical_name() {
         let column = |name: &str, id: i64, column: ArrayRef| {
             let ids = has_ids.then(|| ("PARQUET:field_id".to_owned(), id.to_string()));
             let field = Field::new(name, column.data_type().clone(), true)
-                .with_metadata(ids.into_iter().collect());
+                .with_metadata(arrow_schema::Metadata::from_iter(ids));
             (Arc::new(field), column)
         };
         let inner = StructArray::from(vec![

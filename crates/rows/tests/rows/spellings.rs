@@ -325,7 +325,7 @@ fn a_setting_is_never_ignored() {
         .arrow()
         .field(0)
         .clone()
-        .with_metadata([("s3mq.epoch".into(), "seconds".into())].into());
+        .with_metadata([("s3mq.epoch", "seconds")]);
     assert_eq!(
         Schema::from_arrow(&arrow_schema::Schema::new(vec![field])),
         Ok(table)

@@ -4,18 +4,19 @@
 use super::TABLE;
 use crate::spec::info::RunInfo;
 use s3mq_queue::DataCompression;
-use s3mq_queue::command::Poll;
+use s3mq_queue::command::{Poll, deltalake_version};
 
 /// The program for a run with the default settings. The tests compile it.
 const TEMPLATE: &str = include_str!("deltalake_program.rs");
 
 pub(super) fn introduction() -> String {
+    let version = deltalake_version();
     format!(
         "With the settings of this run, the program appends a message to the table {TABLE} in your \
          BUCKET, and polls for it at fixed times, whereas a bench by default polls when a commit \
-         is due. It needs the crates deltalake (with its feature s3) and tokio. \
-         Python's write_deltalake takes another path through the library, so these \
-         figures don't describe it."
+         is due. It needs the crates deltalake-core {version} and tokio, and finds the store in the \
+         AWS_* variables. Python's write_deltalake takes another path through the library, so \
+         these figures don't describe it."
     )
 }
 

@@ -1,6 +1,6 @@
 //! The area in which a chart is drawn. Positions are in percent of that area, from its top left.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 #[derive(Clone, Copy)]
 pub(super) struct Point {
@@ -50,7 +50,7 @@ impl Canvas {
     }
 
     /// Moves the origin of `drawing`, which is measured in pixels, to `point`.
-    pub(super) fn at(self, point: Point, drawing: Markup) -> Markup {
+    pub(super) fn at(self, point: Point, drawing: Html) -> Html {
         let x = self.x(point.x);
         let y = self.y(point.y);
         match self {
@@ -69,7 +69,7 @@ impl Canvas {
 
     /// Scales `shapes` to fill the plot area. The HTML page needs this because SVG allows no
     /// percentages in the vertices of a shape.
-    pub(super) fn stretched(self, shapes: Markup) -> Markup {
+    pub(super) fn stretched(self, shapes: Html) -> Html {
         match self {
             Self::Page => html! {
                 svg viewBox="0 0 100 100" preserveAspectRatio="none" { (shapes) }

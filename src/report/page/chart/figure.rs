@@ -1,6 +1,6 @@
 //! The HTML around the drawing of a chart: its caption, its legend and the table of its values.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::Chart;
 use super::canvas::Canvas;
@@ -11,7 +11,7 @@ use crate::report::page::caption::Caption;
 
 impl Chart {
     /// The chart as a part of the page. `caption` is for the picture that a reader can save.
-    pub(in crate::report::page) fn draw(&self, caption: &Caption) -> Markup {
+    pub(in crate::report::page) fn draw(&self, caption: &Caption) -> Html {
         let plot = Plot::new(self, Canvas::Page);
         html! {
             figure.chart {
@@ -20,7 +20,7 @@ impl Chart {
                 button.save type="button" hidden aria-label={ "Save SVG: " (self.title) } {
                     "Save SVG"
                 }
-                template { (PreEscaped(self.picture(caption))) }
+                template { (Html::from_already_escaped(self.picture(caption))) }
                 div.plot {
                     svg role="img" aria-label={ (self.title) ", as a chart; the values follow" } {
                         (plot.draw())
@@ -43,7 +43,7 @@ impl Chart {
         }
     }
 
-    fn legend(&self) -> Markup {
+    fn legend(&self) -> Html {
         let mut entries = self.line_entries();
         entries.extend(self.symbol_entries());
         let view_box = format!("{} -10 {SYMBOL_WIDTH} 20", -SYMBOL_WIDTH / 2.0);
@@ -60,7 +60,7 @@ impl Chart {
     }
 
     /// Renders the chart's data source, threshold lines and event markers as text.
-    fn notes(&self) -> Markup {
+    fn notes(&self) -> Html {
         html! {
             p { (self.source) " " (self.y_unit.note()) }
             @for limit in &self.limits {
@@ -77,7 +77,7 @@ impl Chart {
         }
     }
 
-    fn table(&self, plot: &Plot) -> Markup {
+    fn table(&self, plot: &Plot) -> Html {
         html! {
             div.scroll tabindex="0" role="region" aria-label={ "Values: " (self.title) } {
                 table {
@@ -92,7 +92,7 @@ impl Chart {
         }
     }
 
-    fn header_row(&self) -> Markup {
+    fn header_row(&self) -> Html {
         html! {
             tr {
                 th scope="col" { (self.x_name) }
@@ -109,7 +109,7 @@ impl Chart {
 
     /// The table row with the values at one place on the horizontal axis. hover.js finds the row by
     /// the position in its `data-x` attribute.
-    fn row(&self, plot: &Plot, place_index: usize) -> Markup {
+    fn row(&self, plot: &Plot, place_index: usize) -> Html {
         let place = &self.places[place_index];
         let x = plot.x_of(place.at).unwrap_or(0.0);
         html! {
@@ -131,7 +131,7 @@ impl Chart {
     }
 }
 
-fn value_cell(value: Option<f64>) -> Markup {
+fn value_cell(value: Option<f64>) -> Html {
     let text = value.map(number).unwrap_or_default();
     html! { td { (text) } }
 }

@@ -1,7 +1,7 @@
 //! Writes latencies beside their markers. A label that would cover a marker or other text is left
 //! out.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::canvas::{PLOT_HEIGHT, Point};
 use super::plot::Plot;
@@ -30,7 +30,7 @@ impl Area {
 }
 
 /// The labels of a chart whose values are milliseconds.
-pub(super) fn latency_labels(chart: &Chart, plot: &Plot) -> Markup {
+pub(super) fn latency_labels(chart: &Chart, plot: &Plot) -> Html {
     let mut taken = taken_areas(chart, plot);
     // Place the labels of solid lines first, because they show the p99, which matters most.
     let mut lines: Vec<_> = chart.lines.iter().collect();

@@ -1,6 +1,6 @@
 //! The entries of a chart's legend. The page and the picture each lay them out in their own way.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::symbols::Pen;
 use super::{Chart, PinKind, Quality};
@@ -18,12 +18,12 @@ const PIN_NAMES: [(PinKind, &str); 4] = [
 
 pub(super) struct Entry {
     /// The SVG of the entry's symbol, centred on (0, 0).
-    pub(super) symbol: Markup,
+    pub(super) symbol: Html,
     pub(super) name: String,
 }
 
 /// Adds an entry, unless there is one of this name already.
-fn add(entries: &mut Vec<Entry>, symbol: Markup, name: &str) {
+fn add(entries: &mut Vec<Entry>, symbol: Html, name: &str) {
     if entries.iter().all(|entry| entry.name != name) {
         let name = name.to_owned();
         entries.push(Entry { symbol, name });
@@ -84,6 +84,6 @@ impl Chart {
     }
 }
 
-fn patch(ink: Ink, opacity: f64) -> Markup {
+fn patch(ink: Ink, opacity: f64) -> Html {
     html! { path d="M-12-6H12V6H-12z" fill=(ink.light) opacity=(opacity) {} }
 }

@@ -1,7 +1,7 @@
 //! A chart as an SVG file that stands alone. It has its title, its legend and a caption that says
 //! what was measured. Its background is opaque, so that it is legible on a page of any colour.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::canvas::{Canvas, PLOT_HEIGHT};
 use super::legend::{Entry, SYMBOL_WIDTH};
@@ -58,7 +58,7 @@ impl Chart {
                 font-size=(BODY_SIZE) {
                 title { (self.title) }
                 desc { (plain(&caption.setting.join(" "))) " " (plain(&caption.notes.join(" "))) }
-                style { (PreEscaped(dark_chart_css())) }
+                style { (Html::from_already_escaped(dark_chart_css())) }
                 rect x="0.5" y="0.5" width=(WIDTH - 1.0) height=(height - 1.0) rx="10"
                     fill=(BACKGROUND.light) stroke=(GRID.light) {}
                 @for part in sheet.parts { (part) }
@@ -76,7 +76,7 @@ fn is_unfit_for_xml(character: char) -> bool {
 
 /// The parts of a picture, each below the previous one.
 struct Sheet {
-    parts: Vec<Markup>,
+    parts: Vec<Html>,
     /// Where the last part ends, in pixels from the top. Text ends at its baseline.
     bottom: f64,
 }
@@ -133,7 +133,7 @@ impl Sheet {
         self.bottom += ABOVE_PLOT + PLOT_HEIGHT + BELOW_PLOT;
     }
 
-    fn add_at(&mut self, x: f64, y: f64, drawing: &Markup) {
+    fn add_at(&mut self, x: f64, y: f64, drawing: &Html) {
         self.parts
             .push(html! { g transform={ "translate(" (x) " " (y) ")" } { (drawing) } });
     }

@@ -1,6 +1,6 @@
 //! Draws the axes and the lines of a chart as SVG. Positions are in percent of the [`Canvas`].
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::canvas::{Canvas, Point};
 use super::labels::latency_labels;
@@ -95,7 +95,7 @@ impl<'a> Plot<'a> {
     }
 
     /// Draws all parts from back to front. A part without a position on the axes is left out.
-    pub(super) fn draw(&self) -> Markup {
+    pub(super) fn draw(&self) -> Html {
         let chart = self.chart;
         html! {
             @for mark in &chart.marks {
@@ -128,7 +128,7 @@ impl<'a> Plot<'a> {
         }
     }
 
-    fn mark(&self, mark: &Mark) -> Option<Markup> {
+    fn mark(&self, mark: &Mark) -> Option<Html> {
         let canvas = self.canvas;
         let left = self.x_of(mark.from)?;
         let right = self.x_of(mark.to)?;
@@ -141,7 +141,7 @@ impl<'a> Plot<'a> {
     }
 
     /// Draws the grid and its labels. Only a picture has room to say that the scale is logarithmic.
-    fn vertical_axis(&self) -> Markup {
+    fn vertical_axis(&self) -> Html {
         let canvas = self.canvas;
         html! {
             @for tick in self.y_axis.ticks() {
@@ -156,7 +156,7 @@ impl<'a> Plot<'a> {
         }
     }
 
-    fn horizontal_axis(&self) -> Markup {
+    fn horizontal_axis(&self) -> Html {
         let canvas = self.canvas;
         let bottom = canvas.y(100.0);
         html! {
@@ -198,7 +198,7 @@ impl<'a> Plot<'a> {
 
     /// Draws a confidence band as a shaded area with error bars. An interval without an upper bound
     /// leaves a gap in the area, and is drawn as a short arrow.
-    fn band(&self, band: &Band) -> Markup {
+    fn band(&self, band: &Band) -> Html {
         let line = self.chart.line_of(band);
         let colour = self.chart.pen(line).ink.light;
         // `None` stands for a rate that is rough or not sustained, and has no interval.
@@ -241,7 +241,7 @@ impl<'a> Plot<'a> {
         })
     }
 
-    fn line(&self, line: &Line) -> Markup {
+    fn line(&self, line: &Line) -> Html {
         let pen = self.chart.pen(line);
         let points = self.points(line);
         let mut markers = Vec::new();
@@ -302,7 +302,7 @@ impl<'a> Plot<'a> {
 
     /// Draws the symbol of a verdict above the chart if a run fell behind and has no value. The
     /// symbol is preceded by the marker of each affected line.
-    fn off_the_chart(&self, place_index: usize) -> Option<Markup> {
+    fn off_the_chart(&self, place_index: usize) -> Option<Html> {
         let chart = self.chart;
         let mut lines: Vec<_> = chart.lines.iter().collect();
         lines.retain(|line| line.dash == Dash::Solid && line.is_off_the_chart(place_index));
@@ -323,7 +323,7 @@ impl<'a> Plot<'a> {
     }
 
     /// Draws a line across the chart, with the limit's name at its start.
-    fn limit(&self, limit: &Limit) -> Option<Markup> {
+    fn limit(&self, limit: &Limit) -> Option<Html> {
         let (start, end) = if limit.is_vertical {
             let x = self.x_of(limit.at)?;
             (Point { x, y: 0.0 }, Point { x, y: 100.0 })
@@ -342,7 +342,7 @@ impl<'a> Plot<'a> {
         })
     }
 
-    fn pin(&self, pin: &Pin) -> Option<Markup> {
+    fn pin(&self, pin: &Pin) -> Option<Html> {
         let x = self.x_of(pin.x)?;
         let y = match pin.y {
             Some(value) => self.y_of(value)?,
@@ -361,7 +361,7 @@ impl<'a> Plot<'a> {
     }
 
     /// Draws the label of a highlighted point at `x`, offset so that it doesn't cover the line.
-    fn pin_label(&self, label: &str, x: f64) -> Markup {
+    fn pin_label(&self, label: &str, x: f64) -> Html {
         if !self.chart.is_falling {
             let anchor = if x < NEAR_LEFT_EDGE { "start" } else { "end" };
             html! { text x="-10" y="-12" text-anchor=(anchor) { (label) } }
@@ -374,7 +374,7 @@ impl<'a> Plot<'a> {
 }
 
 impl Bar {
-    fn draw(&self, canvas: Canvas) -> Markup {
+    fn draw(&self, canvas: Canvas) -> Html {
         let x = canvas.x(self.x);
         let top = Point {
             x: self.x,

@@ -1,6 +1,6 @@
 //! Replaces a crowd of lines by their range, so that a chart stays legible and hides no run.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::plot::Plot;
 use super::{Chart, Dash, GREY, Line};
@@ -71,7 +71,7 @@ fn extreme(runs: &[Line], word: &str, choose: fn(f64, f64) -> f64) -> Line {
 
 impl Range {
     /// Shades the area. Both lines have their gaps at the same places, and the area spans them.
-    pub(super) fn draw(&self, chart: &Chart, plot: &Plot) -> Markup {
+    pub(super) fn draw(&self, chart: &Chart, plot: &Plot) -> Html {
         let highest = &chart.lines[self.highest];
         let mut outline = plot.points(highest);
         outline.extend(plot.points(&chart.lines[self.lowest]).into_iter().rev());

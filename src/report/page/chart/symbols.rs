@@ -1,7 +1,7 @@
 //! The strokes and symbols that a chart and its legend share. Each symbol is drawn around the
 //! origin. No two differ in colour alone, so that a chart can be read in grey.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{COLOURS, Chart, Dash, GREY, Line, PinKind, Quality};
 use crate::judge::RunVerdict;
@@ -76,7 +76,7 @@ impl Pen {
     };
 
     /// Draws a line along an SVG path.
-    pub(super) fn stroke(self, path: &str) -> Markup {
+    pub(super) fn stroke(self, path: &str) -> Html {
         let dashes = match self.dash {
             Dash::Solid => None,
             Dash::Dashed => Some("5 6"),
@@ -90,7 +90,7 @@ impl Pen {
     }
 
     /// Draws the marker of a value. A dotted line is only a reference, so its markers are small.
-    pub(super) fn marker(self, quality: Quality) -> Markup {
+    pub(super) fn marker(self, quality: Quality) -> Html {
         let fill = match quality {
             Quality::Firm => self.ink,
             Quality::Rough => BACKGROUND,
@@ -106,7 +106,7 @@ impl Pen {
 }
 
 /// The symbol of a rate that was not sustained.
-fn cross() -> Markup {
+fn cross() -> Html {
     html! { path.cross d="M-6-6 6 6M-6 6 6-6" fill="none" stroke=(BAD.light) stroke-width="3" {} }
 }
 
@@ -119,7 +119,7 @@ impl PinKind {
         }
     }
 
-    pub(super) fn symbol(self) -> Markup {
+    pub(super) fn symbol(self) -> Html {
         html! {
             g fill="none" stroke=(self.ink().light) stroke-width="2" {
                 @match self {
@@ -135,7 +135,7 @@ impl PinKind {
 
 /// Draws a `text` element on an outline in the background's colour, which hides the lines behind
 /// it. The text is drawn twice, because not every program knows `paint-order`.
-pub(super) fn with_halo(ink: Ink, text: &Markup) -> Markup {
+pub(super) fn with_halo(ink: Ink, text: &Html) -> Html {
     html! {
         g.halo fill=(BACKGROUND.light) stroke=(BACKGROUND.light) stroke-width="4"
             stroke-linejoin="round" { (text) }

@@ -54,7 +54,7 @@ impl Step<'_> {
             report.aging = timeline.commits.aging(Logs {
                 tables: spec.workload.tables,
                 preloaded_versions: spec.preload_versions(),
-                cycle: spec.upkeep_interval(),
+                cycle: spec.checkpoint_interval(),
             });
         }
         if let Some(cause) = report.kafka_limits.client_limit() {

@@ -67,7 +67,7 @@ pub(crate) fn writer_properties(format: DataFormat) -> WriterProperties {
     // The settings are for all batches, so they are made for no particular size.
     let rows = 0;
     let payload_bytes = 0;
-    let version = deltalake::crate_version();
+    let version = deltalake_core::crate_version();
     byte_properties(format, rows, payload_bytes)
         .set_created_by(format!("delta-rs version {version}{FOR_S3MQ}"))
         .set_column_dictionary_enabled(ColumnPath::from(KEY), true)

@@ -6,7 +6,7 @@ use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use deltalake::logstore::{LogStoreRef, StorageConfig, default_logstore};
+use deltalake_core::logstore::{LogStoreRef, StorageConfig, default_logstore};
 use futures::future::try_join;
 use object_store::ObjectStore;
 use object_store::path::Path;

@@ -10,9 +10,7 @@ mod subscriptions;
 mod tables;
 mod test_tables;
 
-pub use self::deltalake_client::{
-    DELTALAKE_MAX_BATCH_BYTES, DELTALAKE_RELOAD_INTERVAL, DeltalakeConsumer, DeltalakeProducer,
-};
+pub use self::deltalake_client::{DELTALAKE_MAX_BATCH_BYTES, DeltalakeConsumer, DeltalakeProducer};
 pub use self::ended_streams::EndedStreams;
 pub use self::errors::Problem;
 pub use self::roles::MakeCheckpoint;
@@ -53,7 +51,7 @@ pub use crate::subscription::{
 };
 pub use crate::table::checkpoint::{CheckpointCost, CheckpointOptions};
 pub use crate::table::summary::{CommitSummary, FileTotals, QueueSummary, RoundSummary};
-pub use deltalake::crate_version as deltalake_version;
+pub use deltalake_core::crate_version as deltalake_version;
 
 /// The page and the metrics with which the roles of a bench answer Prometheus.
 pub mod prometheus {

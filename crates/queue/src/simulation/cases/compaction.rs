@@ -53,7 +53,7 @@ async fn choose_stats_columns(lake: &Lake, names: &str) {
     let id = random::id();
     let entry = commit_of_metadata("SET TBLPROPERTIES", id, lake.store().now_ms(), &metadata);
     let version = open(lake).await.unwrap().version + 1;
-    lake.write_entry(version, entry.into(), id).await.unwrap();
+    lake.write_entry(version, entry.into()).await.unwrap();
 }
 
 fn ids_and_mails() -> Schema {

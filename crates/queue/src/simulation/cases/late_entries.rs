@@ -30,7 +30,7 @@ async fn fall_behind(world: &mut World, awaited: u64, late: u64) -> (LogTail, u6
     }
     let oldest = world.versions()[0];
     assert!(oldest > awaited);
-    lake.write_entry(late, entry, random::id()).await.unwrap();
+    lake.write_entry(late, entry).await.unwrap();
     (paused, oldest)
 }
 

@@ -492,11 +492,7 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
         world.round(Unacknowledged::Expire).await;
         advance(720 * SECOND).await;
         assert!(world.versions()[0] > 1);
-        world
-            .lake
-            .write_entry(0, first, random::id())
-            .await
-            .unwrap();
+        world.lake.write_entry(0, first).await.unwrap();
         world.round(Unacknowledged::Expire).await;
         world.bucket.lock().objects.remove(&key);
     });

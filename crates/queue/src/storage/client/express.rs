@@ -178,7 +178,8 @@ impl SessionSigner {
             });
             failed(error)
         })?;
-        self.sign(&mut request, &own_keys);
+        self.sign(&mut request, &own_keys)
+            .map_err(NoSession::Failed)?;
         let answer = self
             .inner
             .execute(request)
@@ -201,10 +202,11 @@ impl SessionSigner {
     }
 
     /// Signs for the service `s3`, as `object_store` does for directory buckets.
-    fn sign(&self, request: &mut HttpRequest, keys: &AwsCredential) {
+    fn sign(&self, request: &mut HttpRequest, keys: &AwsCredential) -> Result<(), HttpError> {
         AwsAuthorizer::new(keys, "s3", &self.config.region)
             .with_sign_payload(false)
-            .authorize(request, None);
+            .try_authorize(request, None)
+            .map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, error))
     }
 
     /// Signs and sends a request. Forgets the session if the store says that it has ended.
@@ -217,7 +219,7 @@ impl SessionSigner {
         request
             .headers_mut()
             .insert("x-amz-s3session-token", session.token.clone());
-        self.sign(&mut request, &session.keys);
+        self.sign(&mut request, &session.keys)?;
         let answer = self.inner.execute(request).await?;
         if !matches!(answer.status().as_u16(), 400 | 403) {
             return Ok(Reply::Final(answer));

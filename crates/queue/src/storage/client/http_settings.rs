@@ -17,10 +17,9 @@ pub(in crate::storage) fn build(
     config: &Config,
     builder: reqwest::ClientBuilder,
 ) -> Result<HttpClient, StoreError> {
-    let mut builder = builder
+    let builder = builder
         .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(config.connect_timeout())
-        .tls_built_in_root_certs(!config.plain_http())
         .http1_only()
         // No compression: the `Content-Length` must be the length of the object.
         .no_gzip()
@@ -31,11 +30,14 @@ pub(in crate::storage) fn build(
         // A signed request must not be sent to another host than the endpoint.
         .redirect(reqwest::redirect::Policy::none())
         .dns_resolver(Arc::new(Resolver::default()))
-        .danger_accept_invalid_certs(config.trust == Trust::Anyone);
-    // `Config::resolve` has already checked that the authorities can be read.
-    for authority in config.trust.authorities().unwrap_or_default() {
-        builder = builder.add_root_certificate(authority);
-    }
+        .tls_danger_accept_invalid_certs(config.trust == Trust::Anyone);
+    let builder = if config.plain_http() {
+        // Reading the system's certificates would take much of a short command's time.
+        builder.tls_certs_only([])
+    } else {
+        // `Config::resolve` has already checked that the authorities can be read.
+        builder.tls_certs_merge(config.trust.authorities().unwrap_or_default())
+    };
     let client = builder
         .build()
         .map_err(|error| StoreError::other(crate::storage::one_line(&error)))?;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use aws_lc_rs::digest::{Context, Digest, SHA256};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::HeaderValue;
 use object_store::PutPayload;
@@ -16,7 +17,6 @@ use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-use ring::digest::{Context, Digest, SHA256};
 use s3mq_clock::thread_cpu_us;
 
 use crate::storage::config::Config;
@@ -77,7 +77,8 @@ impl HttpService for PayloadSigner {
             // Without a digest, this hashes the small body of a request other than a PUT.
             AwsAuthorizer::new(&keys, "s3", &self.config.region)
                 .with_sign_payload(!self.config.unsigned_payload())
-                .authorize(&mut request, digest);
+                .try_authorize(&mut request, digest)
+                .map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, error))?;
         }
         self.inner.execute(request).await
     }

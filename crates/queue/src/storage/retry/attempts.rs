@@ -182,15 +182,16 @@ impl<'a> Request<'a> {
         } else {
             0
         };
-        if is_retryable && !self.gives_up_early(&error) && self.timer.elapsed() < self.retry_timeout
-        {
+        if is_retryable && !self.gives_up_early() && self.timer.elapsed() < self.retry_timeout {
             self.log_retry(&error, took);
             return Ok(());
         }
 
         // These failures may look like "not found" or "already exists" without meaning that. They
-        // become generic errors, so that no caller acts on the status.
-        let may_mislead = is_retryable || outcome.is_kms_failure() || is_doubtful_404;
+        // become generic errors, so that no caller acts on the status. The status of a LIST is about
+        // the bucket, and never about an object.
+        let may_mislead =
+            is_retryable || outcome.is_kms_failure() || is_doubtful_404 || self.method == "LIST";
         let failed = |error: &Error| RequestFailed {
             text: self.with_attempts(failure::describe(config, self.method, error, outcome)),
             attempts: self.attempts,
@@ -206,13 +207,10 @@ impl<'a> Request<'a> {
         }
     }
 
-    fn gives_up_early(&self, error: &Error) -> bool {
+    fn gives_up_early(&self) -> bool {
         match self.give_up {
             Some(GiveUp::AfterFailedReads(limit)) => self.failed_reads >= limit,
             Some(GiveUp::OnConflict) => self.last_outcome.status == Some(409),
-            Some(GiveUp::LikeObjectStore) => {
-                !failure::object_store_repeats_put(error, &self.last_outcome)
-            }
             None => false,
         }
     }

@@ -27,7 +27,10 @@ pub(super) fn is_retryable(method: &str, error: &Error, outcome: &Outcome) -> bo
         return false;
     }
     match outcome.status {
-        None => !outcome.is_out_of_files,
+        None => {
+            let is_invalid = network_error(error) == Some(HttpErrorKind::InvalidRequest);
+            !is_invalid && !outcome.is_out_of_files
+        }
         // The store answered with success, but the client reports an error. A retry helps if the
         // body was cut off. For a GET, `is_cut_off` records that; for an XML response, it is
         // assumed.
@@ -36,18 +39,6 @@ pub(super) fn is_retryable(method: &str, error: &Error, outcome: &Outcome) -> bo
             outcome.code.is_none() && (outcome.is_cut_off || is_xml)
         }
         Some(status) => is_transient(status),
-    }
-}
-
-/// Whether `object_store`'s own retries would repeat a conditional PUT. They don't after a timeout
-/// or a reset, since the store may have applied the request.
-pub(super) fn object_store_repeats_put(error: &Error, outcome: &Outcome) -> bool {
-    match outcome.status {
-        Some(status) => matches!(status, 408 | 429 | 500..=599),
-        None => matches!(
-            network_error(error),
-            Some(HttpErrorKind::Connect | HttpErrorKind::Request)
-        ),
     }
 }
 

@@ -54,8 +54,6 @@ pub(crate) enum GiveUp {
     AfterFailedReads(u32),
     /// At a 409, with which S3 answers a conditional PUT that has met another.
     OnConflict,
-    /// At any failure after which `object_store` itself wouldn't repeat a conditional PUT.
-    LikeObjectStore,
 }
 
 /// A store whose requests are retried.

@@ -81,6 +81,7 @@ impl From<CachedObject> for GetResult {
             meta: object.meta,
             range: object.range,
             attributes: object.attributes,
+            extensions: Default::default(),
         }
     }
 }

@@ -92,6 +92,32 @@ async fn of_many_keys_the_error_that_stays_counts_and_an_absent_key_is_none() {
     assert_eq!(given.load(Ordering::Relaxed), 2);
 }
 
+/// A caller would take "not found" for an empty directory, and the kernel for a missing file.
+#[s3mq_testkit::test]
+async fn a_listing_of_a_missing_bucket_fails_with_the_stores_reason() {
+    let no_bucket = "<Error><Code>NoSuchBucket</Code></Error>";
+    let (store, _) = answering(vec![("404 Not Found", no_bucket)]).await;
+
+    let listed = store.objects().list(None).try_collect::<Vec<_>>().await;
+
+    let error = listed.unwrap_err();
+    assert_matches!(error, Error::Generic { .. });
+    let failed = RequestFailed::among_causes(&error).unwrap();
+    assert_eq!(failed.outcome.code.as_deref(), Some("NoSuchBucket"));
+}
+
+#[s3mq_testkit::test]
+async fn a_request_that_cannot_be_built_is_not_retried() {
+    let (store, given) = answering(vec![("200 OK", "")]).await;
+    let options = GetOptions::new().with_if_match(Some("two\nlines"));
+
+    let got = store.objects().get_opts(&Path::from("a"), options).await;
+
+    let error = got.unwrap_err();
+    assert_eq!(RequestFailed::among_causes(&error).unwrap().attempts, 1);
+    assert_eq!(given.load(Ordering::Relaxed), 0);
+}
+
 #[s3mq_testkit::test]
 async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
     use object_store::ObjectStoreExt;

@@ -5,7 +5,7 @@
 use arrow_array::{Array, BooleanArray, RecordBatch};
 use arrow_select::filter::filter_record_batch;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
-use delta_kernel::{DeltaResult, EngineData};
+use delta_kernel::{EngineData, KernelResult};
 
 use crate::log::action_columns::{ActionColumn, Removal};
 
@@ -16,7 +16,7 @@ pub(crate) type IsDeleted = Box<dyn Fn(&str, Removal) -> bool + Send + Sync>;
 pub(super) fn leave_out(
     actions: Box<dyn EngineData>,
     is_deleted: &IsDeleted,
-) -> DeltaResult<RecordBatch> {
+) -> KernelResult<RecordBatch> {
     let mut actions = actions.try_into_record_batch()?;
     if let Some(kept) = kept_rows(&actions, is_deleted) {
         actions = filter_record_batch(&actions, &kept)?;

@@ -56,7 +56,7 @@ pub(super) fn respelled(
         root,
         snapshot.version(),
     )?;
-    Ok(Snapshot::try_new(snapshot.log_segment().clone(), table)?.into())
+    Ok(Snapshot::new(snapshot.log_segment().clone(), table)?.into())
 }
 
 /// Parses a duration in any of Spark's spellings.

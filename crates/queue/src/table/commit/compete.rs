@@ -201,10 +201,7 @@ impl Committer {
         let entry = with_table_info(proposal.entry(), info);
 
         let began = BootInstant::now();
-        let (written, puts_sent) = self
-            .lake
-            .write_entry(self.next, entry.clone(), proposal.commit_id())
-            .await?;
+        let (written, puts_sent) = self.lake.write_entry(self.next, entry.clone()).await?;
         let round_trip = began.elapsed();
         attempts.retries += puts_sent - 1;
         Ok(AnsweredPut {

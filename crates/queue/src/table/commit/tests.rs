@@ -33,9 +33,9 @@ async fn commit_an_end(lake: &Lake) {
 }
 
 /// Writes an entry without a committer, and asserts that the first PUT succeeds.
-async fn put_entry(lake: &Lake, version: u64, bytes: Bytes, commit_id: Uuid) {
-    let (written, attempts) = lake.write_entry(version, bytes, commit_id).await.unwrap();
-    assert_matches!(written, Written::Yes, "{version}: {written:?}");
+async fn put_entry(lake: &Lake, version: u64, bytes: Bytes) {
+    let (written, attempts) = lake.write_entry(version, bytes).await.unwrap();
+    assert_matches!(written, Written::Yes, "version {version}");
     assert_eq!(attempts, 1, "version {version}");
 }
 
@@ -83,7 +83,7 @@ async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
     let (_server, lake) = table().await;
     let (commit_id, bytes) = entry();
     // The PUT was applied; only the answer got lost, so the committer PUTs the same bytes again.
-    put_entry(&lake, 2, bytes.clone(), commit_id).await;
+    put_entry(&lake, 2, bytes.clone()).await;
 
     let committed = Committer::after(lake.clone(), 1, BootInstant::now())
         .commit(bytes, commit_id)
@@ -100,8 +100,8 @@ async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
 async fn versions_of_others_are_passed_without_a_gap() {
     let (_server, lake) = table().await;
     for version in 2..5 {
-        let (commit_id, bytes) = entry();
-        put_entry(&lake, version, bytes, commit_id).await;
+        let (_, bytes) = entry();
+        put_entry(&lake, version, bytes).await;
     }
 
     let (commit_id, bytes) = entry();
@@ -341,8 +341,8 @@ async fn versions_that_a_cleanup_left_are_all_read_before_a_commit() {
     tokio::time::sleep(2 * LONG_PAUSE).await;
     // The entry of version 3 is late, and so no part of the table.
     for version in [3, 5] {
-        let (commit_id, bytes) = entry();
-        lake.write_entry(version, bytes, commit_id).await.unwrap();
+        let (_, bytes) = entry();
+        lake.write_entry(version, bytes).await.unwrap();
     }
 
     let (commit_id, entry) = entry();
@@ -365,8 +365,8 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
 
     // The producer was stopped between its look at the log's end and the PUT, which the store has
     // accepted.
-    let (commit_id, bytes) = entry();
-    put_entry(&lake, 2, bytes, commit_id).await;
+    let (_, bytes) = entry();
+    put_entry(&lake, 2, bytes).await;
 
     committer.stale_after = Duration::ZERO;
     let error = committer
@@ -403,8 +403,8 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
             lake.store().objects().delete(&path).await.unwrap();
         }
 
-        let (commit_id, bytes) = entry();
-        put_entry(&lake, 2, bytes, commit_id).await;
+        let (_, bytes) = entry();
+        put_entry(&lake, 2, bytes).await;
 
         committer.stale_after = Duration::ZERO;
         let error = committer

@@ -69,7 +69,9 @@ impl HttpService for Upstream {
             secret_key,
             token: None,
         };
-        AwsAuthorizer::new(&keys, "s3", "us-east-1").authorize(&mut request, None);
+        AwsAuthorizer::new(&keys, "s3", "us-east-1")
+            .try_authorize(&mut request, None)
+            .unwrap();
         s3mq_testkit::client(DEADLINE).execute(request).await
     }
 }

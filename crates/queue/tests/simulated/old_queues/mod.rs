@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use parquet::arrow::ArrowWriter;
+use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use s3mq_queue::Maintained;
 use s3mq_queue::command::{CheckpointOptions, RetentionOptions};
 use s3mq_queue::{ProducerBuilder, Queue, QueueProducer, Schema, StartAt, SubscriptionType};
@@ -444,14 +446,24 @@ async fn a_checkpoint_in_the_cleaned_part_is_not_taken_for_the_end() {
 #[s3mq_testkit::test]
 async fn a_checkpoint_in_parts_is_opened_and_later_deleted() {
     let table = Table::with_versions(LONG).await;
-    let part = format!("t/_delta_log/{LONG:020}.checkpoint.0000000001.0000000001.parquet");
-    table.put(&part, table.get(&checkpoint(LONG)));
+    let whole = table.get(&checkpoint(LONG));
+    let columns = ParquetRecordBatchReaderBuilder::try_new(whole.clone()).unwrap();
+    let empty = ArrowWriter::try_new(Vec::new(), columns.schema().clone(), None).unwrap();
+    let part = |number: u8| {
+        format!(
+            "t/_delta_log/{LONG:020}.checkpoint.{number:010}.{:010}.parquet",
+            2
+        )
+    };
+    table.put(&part(1), whole);
+    table.put(&part(2), empty.into_inner().unwrap());
     table.delete(&checkpoint(LONG));
     table.send("second").await;
     assert!(table.take_sent().has_listed(WHOLE_LOG));
 
     table.later_round().await;
-    assert!(!table.has(&part));
+    assert!(!table.has(&part(1)));
+    assert!(!table.has(&part(2)));
 }
 
 #[s3mq_testkit::test]

@@ -27,7 +27,7 @@ pub(super) async fn file(
     let mut fields = Vec::new();
     for (id, field) in (1..).zip(rows.schema().fields()) {
         let metadata = [("PARQUET:field_id".to_owned(), format!("{id}"))];
-        fields.push(field.as_ref().clone().with_metadata(metadata.into()));
+        fields.push(field.as_ref().clone().with_metadata(metadata));
     }
     let schema = Schema::new(fields);
 

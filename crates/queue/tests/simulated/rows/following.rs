@@ -25,7 +25,7 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
 
     let column = |name: &str, id: u8| {
         let field_id = ("PARQUET:field_id".to_owned(), id.to_string());
-        let field = Field::new(name, DataType::Utf8, true).with_metadata([field_id].into());
+        let field = Field::new(name, DataType::Utf8, true).with_metadata([field_id]);
         let values: ArrayRef = Arc::new(StringArray::from(vec![name]));
         (Arc::new(field), values)
     };

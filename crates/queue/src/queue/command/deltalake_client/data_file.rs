@@ -22,7 +22,7 @@ pub(super) fn request(lake: &Lake, path: &str) -> PrefetchedBytes {
 
 async fn get(lake: Lake, path: String) -> Option<Bytes> {
     let key = lake.data_key(&path).ok()?;
-    let objects = lake.log().root_object_store(None);
+    let objects = lake.log().root_object_store();
     let answer = objects.get(&key).await.ok()?;
     answer.bytes().await.ok()
 }

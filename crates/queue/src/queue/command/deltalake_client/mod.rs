@@ -7,19 +7,19 @@
 //!
 //! The library starts threads of its own, so this client can't run in a simulation.
 
+mod checkpoints;
 mod consumer;
 mod data_file;
 mod producer;
 mod store;
 mod table;
-mod upkeep;
+mod uploader;
 mod writer;
 
 use std::error::Error;
 
 pub use self::consumer::DeltalakeConsumer;
 pub use self::producer::DeltalakeProducer;
-pub use self::upkeep::DELTALAKE_RELOAD_INTERVAL;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 

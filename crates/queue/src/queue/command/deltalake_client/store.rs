@@ -1,17 +1,16 @@
 //! The store through which the library's producer writes.
 //!
-//! It passes each request to the shared connection, with two differences:
+//! It passes each request to the shared connection, and does two more things:
 //!
-//! - A commit is sent again only where `object_store` would do that. Our own client also repeats a
-//!   commit whose answer was lost, but the library would take its own entry for a rival's.
-//! - A failed upload of a data file is kept for the producer, and looks successful to the library.
-//!   The library would otherwise try to abort the finished upload, which panics.
+//! - It times the PUT of each log entry.
+//! - It keeps a failed upload of a data file for the producer, and lets it look successful to the
+//!   library. The library would otherwise try to abort the finished upload, which prints a panic.
 
 use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use deltalake::logstore::LogStoreRef;
+use deltalake_core::logstore::LogStoreRef;
 use futures::stream::BoxStream;
 use object_store::path::Path;
 use object_store::{
@@ -24,7 +23,6 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::log::lake::Lake;
-use crate::storage::{GiveUp, RequestFailed};
 
 /// The first upload of a data file that has failed. It must be checked before each commit.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +42,7 @@ impl FailedUpload {
                 PutResult {
                     e_tag: None,
                     version: None,
+                    extensions: Default::default(),
                 }
             }
         }
@@ -79,28 +78,13 @@ impl ProducerStore {
         &self,
         key: &Path,
         entry: PutPayload,
-        mut options: PutOptions,
+        options: PutOptions,
     ) -> Result<PutResult> {
-        options.extensions.insert(GiveUp::LikeObjectStore);
         let sent = Instant::now();
-        match self.inner.put_opts(key, entry, options).await {
-            Ok(stored) => {
-                let _ = self.put_times_us.send(sent.elapsed().as_micros() as i64);
-                Ok(stored)
-            }
-            // `object_store` reports two PUTs that have met as a lost race.
-            Err(error) if has_met_another_put(&error) => Err(Error::AlreadyExists {
-                path: key.to_string(),
-                source: error.into(),
-            }),
-            Err(error) => Err(error),
-        }
+        let stored = self.inner.put_opts(key, entry, options).await?;
+        let _ = self.put_times_us.send(sent.elapsed().as_micros() as i64);
+        Ok(stored)
     }
-}
-
-fn has_met_another_put(error: &Error) -> bool {
-    let failed = RequestFailed::among_causes(error);
-    failed.is_some_and(|failed| failed.outcome.status == Some(409) && failed.is_retryable)
 }
 
 fn is_data_file(key: &Path) -> bool {

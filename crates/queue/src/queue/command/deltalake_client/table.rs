@@ -23,7 +23,7 @@ impl Queue {
     pub fn for_deltalake(mut self) -> Self {
         self.lake.more_properties = vec![
             (CLIENT, DELTALAKE.to_owned()),
-            // No consumer uses statistics, and the library would parse them after every commit.
+            // No consumer uses statistics, and they would make each checkpoint larger.
             (INDEXED_COLUMNS, "0".to_owned()),
         ];
         self

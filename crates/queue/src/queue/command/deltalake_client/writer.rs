@@ -1,52 +1,42 @@
-//! Appends batches with the library's `RecordBatchWriter` and `CommitBuilder`.
+//! Appends batches with the library's `CommitBuilder`.
 //!
 //! These are the calls of the library's `flush_and_commit`. They are made one by one, because that
 //! function can't add the tags that a consumer's ledger needs.
 
 use std::time::Duration;
 
-use deltalake::kernel::transaction::{
+use deltalake_core::kernel::transaction::{
     CommitBuilder, CommitProperties, PostCommit, TransactionError,
 };
-use deltalake::kernel::{Action, Add};
-use deltalake::protocol::{DeltaOperation, SaveMode};
-use deltalake::writer::{DeltaWriter, RecordBatchWriter};
-use deltalake::{DeltaResult, DeltaTable, DeltaTableError};
+use deltalake_core::kernel::{Action, Add};
+use deltalake_core::protocol::{DeltaOperation, SaveMode};
+use deltalake_core::{DeltaResult, DeltaTable, DeltaTableError};
 use futures::future::join;
 use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use uuid::Uuid;
 
+use super::checkpoints::Checkpoints;
 use super::store::{self, FailedUpload, PutTimes};
-use super::upkeep::Upkeep;
+use super::uploader::{Uploaded, Uploader};
 use super::{failed_call, table};
 use crate::data::batch::Batch;
-use crate::data::parquet_file::for_deltalake::{record_batch, writer_properties};
-use crate::data::stamps::ProducerStamps;
 use crate::error::{CoreError, shortened};
-use crate::log::entries::Entries;
 use crate::log::entry::{
-    COMMIT_ID, COMMIT_SENT_US, END, EndOfStream, Origin, ProducerEpoch, STAMPS, TABLE_ID,
-    tags_of_origin,
+    COMMIT_ID, COMMIT_SENT_US, END, EndOfStream, ProducerEpoch, STAMPS, TABLE_ID,
 };
 use crate::log::lake::Lake;
-use crate::produce::cadence::Cadence;
 use crate::produce::notice::{Notice, notify};
 use crate::produce::options::ProducerOptions;
 use crate::produce::progress::Appended;
-use crate::storage::{RequestFailed, one_line};
+use crate::storage::one_line;
 use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::identity::IdentityCheck;
 use crate::table::open::open;
 
 /// How often the library tries the next version after it has lost a race. This is its default.
 const RETRIES: usize = 15;
-
-/// The library begins a new file only between two writes, so a batch is written in slices of about
-/// this size.
-const SLICE_BYTES: usize = 1 << 20;
 
 /// A field of a `commitInfo`, with its value.
 type InfoField = (&'static str, Value);
@@ -55,9 +45,8 @@ pub(super) struct TableWriter {
     lake: Lake,
     options: ProducerOptions,
     table: DeltaTable,
-    writer: RecordBatchWriter,
-    failed_upload: FailedUpload,
-    upkeep: Upkeep,
+    uploader: Uploader,
+    checkpoints: Checkpoints,
     identity: IdentityCheck,
     /// When the table was last known to be the one that was opened.
     confirmed_at: BootInstant,
@@ -87,18 +76,15 @@ impl TableWriter {
         let log = store::log_store(&lake, failed_upload.clone(), put_times_us);
         let mut table = DeltaTable::new(log);
         let loaded = table.load().await;
-        let writer = loaded.and_then(|()| RecordBatchWriter::for_table(&table));
-        let writer = writer
-            .map_err(|error| failed_call(&lake, "opening", &error))?
-            .with_writer_properties(writer_properties(options.data_format))
-            // The files of a large batch are uploaded at the same time.
-            .with_target_file_size(Cadence::MAX_BATCH_BYTES as u64);
+        let uploader = loaded
+            .and_then(|()| Uploader::new(&lake, &options, &table, failed_upload))
+            .map_err(|error| failed_call(&lake, "opening", &error))?;
         let version = table.version().unwrap_or(0);
         Ok(Self {
             epoch: ProducerEpoch::begin(options.producer_id, options.anchor.now_us()),
             cold_open: started.elapsed(),
             appended: Appended::default(),
-            upkeep: Upkeep::new(lake.clone(), options.clone(), version),
+            checkpoints: Checkpoints::new(lake.clone(), options.clone()),
             identity: IdentityCheck::new(version, confirmed_at),
             confirmed_at,
             opened_version: version,
@@ -106,8 +92,7 @@ impl TableWriter {
             lake,
             options,
             table,
-            writer,
-            failed_upload,
+            uploader,
         })
     }
 
@@ -116,36 +101,16 @@ impl TableWriter {
         self.confirm_table().await?;
         let messages = batch.len() as u64;
         let data_bytes = batch.bytes() as u64;
-        let flushed = self.flush(batch).await;
-        if let Some(error) = self.failed_upload.take() {
-            return Err(failed_call(&self.lake, "writing", &error));
-        }
-        let (mut adds, stamps) =
-            flushed.map_err(|error| failed_call(&self.lake, "writing", &error))?;
+        let uploaded = self.upload_and_catch_up(batch).await?;
 
-        let mut stamps_of_files = Vec::new();
-        let mut first_row = 0;
-        for add in &mut adds {
-            let rows = rows_of(add)?;
-            let origin = Origin {
-                by: self.epoch,
-                first_seq: self.appended.messages + first_row,
-                rows,
-            };
-            let tags = tags_of_origin(origin).map(|(name, value)| (name.to_owned(), Some(value)));
-            add.tags = Some(tags.into());
-
-            let mut stamps = stamps.clone().skip(first_row);
-            stamps.handed_over.retain(|&(row, _)| row < rows);
-            stamps_of_files.push(stamps.to_text());
-            first_row += rows;
-        }
-
-        self.commit(&adds, (STAMPS, json!(stamps_of_files))).await?;
+        // If catching up outlasts the upload, the rest of it counts as a part of the commit.
+        let stamps = (STAMPS, json!(uploaded.stamps));
+        self.commit(&uploaded.adds, stamps, uploaded.stored_us)
+            .await?;
         let appended = &mut self.appended;
         appended.messages += messages;
         appended.data_bytes += data_bytes;
-        for add in adds {
+        for add in uploaded.adds {
             appended.files += 1;
             appended.file_bytes += add.size as u64;
         }
@@ -160,8 +125,9 @@ impl TableWriter {
             committed_us: None,
             version: 0,
         };
-        self.commit(&[], (END, json!(end))).await?;
-        self.upkeep.finish().await
+        let started_us = self.options.anchor.now_us();
+        self.commit(&[], (END, json!(end)), started_us).await?;
+        self.checkpoints.finish().await
     }
 
     /// Fails if the table was deleted or replaced during a pause. The library would commit to any
@@ -175,48 +141,40 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Encodes and uploads a batch. Returns its files in the order of their messages.
-    async fn flush(&mut self, mut batch: Batch) -> DeltaResult<(Vec<Add>, ProducerStamps)> {
-        let anchor = &self.options.anchor;
-        let queued_us = anchor.now_us();
-        let sealed_us = batch.sealed_us.unwrap_or(queued_us);
-        let handed_over = std::mem::take(&mut batch.handed_over);
-
-        let rows = batch.len();
-        let slice_rows = (rows * SLICE_BYTES / batch.bytes().max(1)).max(1);
+    /// Uploads a batch, and meanwhile reads the versions that other producers have committed. That
+    /// is quicker than leaving them to the commit, which checks them for conflicts one after the
+    /// other.
+    async fn upload_and_catch_up(&mut self, batch: Batch) -> Result<Uploaded, CoreError> {
         let first_seq = self.appended.messages;
-        let schema = self.writer.arrow_schema();
-        let records = record_batch(batch, self.epoch.producer, first_seq, schema)?;
-        for first in (0..rows).step_by(slice_rows) {
-            let slice = records.slice(first, slice_rows.min(rows - first));
-            self.writer.write(slice).await?;
+        let upload = self.uploader.upload(batch, self.epoch, first_seq);
+        if !self.has_rivals {
+            return upload.await;
         }
-        let encoded_us = anchor.now_us();
-
-        let adds = self.writer.flush().await?;
-        let stamps = ProducerStamps {
-            handed_over,
-            sealed_us,
-            queued_us,
-            encoded_us,
-            stored_us: anchor.now_us(),
-        };
-        Ok((adds, stamps))
+        let (uploaded, updated) = join(upload, self.table.update_state()).await;
+        match updated {
+            Ok(()) => uploaded,
+            Err(error) => Err(self.failure("update", error).await),
+        }
     }
 
-    /// Commits `adds`, with one more field in the `commitInfo`.
-    async fn commit(&mut self, adds: &[Add], field: InfoField) -> Result<(), CoreError> {
+    /// Commits `adds`, with one more field in the `commitInfo`. The commit's time counts from
+    /// `started_us`.
+    async fn commit(
+        &mut self,
+        adds: &[Add],
+        field: InfoField,
+        started_us: i64,
+    ) -> Result<(), CoreError> {
         self.confirm_table().await?;
-        let started_us = self.options.anchor.now_us();
-        let id = random::id();
-        let properties = self.commit_properties(id, started_us, field);
-        let version = self.commit_until_won(id, adds, properties).await?;
+        let properties = self.commit_properties(started_us, field);
+        let committed = self.commit_until_won(adds, properties).await?;
+        let version = committed.version;
+        self.update_snapshot(committed).await?;
 
-        let previous = self.last_version();
+        let previous = self.appended.last_version.unwrap_or(self.opened_version);
         self.appended.commits += 1;
         self.appended.last_version = Some(version);
         self.has_rivals = version > previous + 1;
-        self.upkeep.start_if_due(&self.table, version).await?;
         self.confirmed_at = BootInstant::now();
 
         let took_us = Some(self.options.anchor.now_us() - started_us);
@@ -227,82 +185,38 @@ impl TableWriter {
         Ok(())
     }
 
-    /// The version of this producer's last commit, or else the one at which the table was opened.
-    fn last_version(&self) -> u64 {
-        let committed = self.appended.last_version;
-        committed.unwrap_or(self.opened_version)
-    }
-
-    fn commit_properties(&self, id: Uuid, started_us: i64, field: InfoField) -> CommitProperties {
+    fn commit_properties(&self, started_us: i64, field: InfoField) -> CommitProperties {
         let fields = [
-            (COMMIT_ID, json!(id)),
+            (COMMIT_ID, json!(random::id())),
             (TABLE_ID, json!(self.lake.table_id())),
             (COMMIT_SENT_US, json!(started_us)),
             field,
         ];
         CommitProperties::default()
             .with_metadata(fields.map(|(name, value)| (name.to_owned(), value)))
+            .with_max_retries(RETRIES)
             .with_create_checkpoint(false)
     }
 
-    /// Commits, and returns the version. The commit is tried again if the library gives up because
-    /// it keeps losing races, or if its answer was lost and the log doesn't have it.
+    /// Commits, and tries again if the library gives up because it keeps losing races. That can't
+    /// duplicate the batch, since the library first looks for its own attempts in the log.
     async fn commit_until_won(
         &mut self,
-        id: Uuid,
         adds: &[Add],
         properties: CommitProperties,
-    ) -> Result<u64, CoreError> {
-        if self.has_rivals {
-            self.catch_up().await?;
-        }
-        let deadline = Instant::now() + self.lake.store().config().retry_timeout;
-        // The last version that a PUT without an answer may have taken, or may still take.
-        let mut in_doubt = None;
+    ) -> Result<PostCommit, CoreError> {
         loop {
-            // With retries, the library would take a late PUT for a rival's, and commit again.
-            let retries = if in_doubt.is_some() { 0 } else { RETRIES };
-            let properties = properties.clone().with_max_retries(retries);
-            let error = match self.try_commit(adds, properties).await {
-                Ok(committed) => return self.update_snapshot(committed).await,
-                Err(error) => error,
-            };
-            let is_unanswered = is_unanswered(&error);
-            if has_lost_all_races(&error) {
-                self.appended.conflicts += retries as u64 + 1;
-            } else if !is_unanswered {
-                return Err(self.failure("commit", error).await);
+            match self.try_commit(adds, properties.clone()).await {
+                Ok(committed) => return Ok(committed),
+                Err(error) if has_lost_all_races(&error) => {}
+                Err(error) => return Err(self.failure("commit", error).await),
             }
-
-            self.catch_up().await?;
-            let latest = self.table.version().unwrap_or(0);
-            if is_unanswered {
-                in_doubt = Some(latest + 1);
-            }
-            if in_doubt.is_some()
-                && let Some(version) = self.find_commit(id, latest).await?
-            {
-                return Ok(version);
-            }
-            if is_unanswered && Instant::now() >= deadline {
-                return Err(self.failure("commit", error).await);
-            }
-            in_doubt.take_if(|version| *version <= latest);
+            self.appended.conflicts += RETRIES as u64 + 1;
             self.appended.commit_retries += 1;
-        }
-    }
-
-    /// Looks for the commit `id` among the versions since this producer's last commit.
-    async fn find_commit(&mut self, id: Uuid, latest: u64) -> Result<Option<u64>, CoreError> {
-        let mut entries = Entries::new(&self.lake, self.last_version() + 1..=latest);
-        while let Some(read) = entries.next().await? {
-            if let Some(entry) = read.parse()?
-                && entry.commit_id == Some(id)
-            {
-                return Ok(Some(read.version));
+            if let Err(error) = self.table.update_state().await {
+                return Err(self.failure("update", error).await);
             }
         }
-        Ok(None)
     }
 
     /// Runs one commit of the library, up to the answer to its PUT.
@@ -318,48 +232,32 @@ impl TableWriter {
         };
         let prepared = CommitBuilder::from(properties)
             .with_actions(adds.iter().cloned().map(Action::Add).collect())
-            .build(
-                Some(self.table.snapshot()?),
-                self.table.log_store(),
-                operation,
-            )
+            .build(Some(self.table.state()?), self.table.log_store(), operation)
             .into_prepared_commit_future()
             .await?;
         prepared.await
     }
 
-    /// Has the library add a commit to its snapshot, and returns the commit's version. The messages
-    /// are committed even if that fails. The next commit then catches up from the old snapshot.
-    async fn update_snapshot(&mut self, committed: PostCommit) -> Result<u64, CoreError> {
+    /// Has the library add a commit to its snapshot, and starts a checkpoint if one is due. The
+    /// messages are committed even if the update fails. The next commit then catches up from the old
+    /// snapshot.
+    async fn update_snapshot(&mut self, committed: PostCommit) -> Result<(), CoreError> {
         let version = committed.version;
-        let log = self.table.log_store();
-        let reloading = self.upkeep.take_snapshot(&log, version);
-        let (finalized, reloaded) = join(committed.into_future(), reloading).await;
-        match finalized {
-            Ok(finalized) => {
-                self.appended.conflicts += finalized.metrics.num_retries;
-                self.table.state = Some(finalized.snapshot);
+        let finalized = match committed.await {
+            Ok(finalized) => finalized,
+            Err(error) => {
+                tracing::warn!(
+                    "deltalake has committed version {version} of {}, but failed to update its \
+                     snapshot: {}",
+                    self.lake.describe(),
+                    shortened(&one_line(&error))
+                );
+                return Ok(());
             }
-            Err(error) => tracing::warn!(
-                "deltalake has committed version {version} of {}, but failed to update its \
-                 snapshot: {}",
-                self.lake.describe(),
-                shortened(&one_line(&error))
-            ),
-        }
-        if let Some(snapshot) = reloaded? {
-            self.table.state = Some(snapshot);
-        }
-        Ok(version)
-    }
-
-    /// Reads the versions that other producers have committed. That is quicker than leaving them to
-    /// the commit, which checks them for conflicts one after the other.
-    async fn catch_up(&mut self) -> Result<(), CoreError> {
-        match self.table.update_state().await {
-            Ok(()) => Ok(()),
-            Err(error) => Err(self.failure("update", error).await),
-        }
+        };
+        self.appended.conflicts += finalized.metrics.num_retries;
+        self.table.state = Some(finalized.snapshot);
+        self.checkpoints.start_if_due(&self.table, version).await
     }
 
     /// The error for a failed call that has read the log. If the log has a gap or is gone, our own
@@ -386,21 +284,4 @@ fn has_lost_all_races(error: &DeltaTableError) -> bool {
             source: TransactionError::MaxCommitAttempts(_)
         }
     )
-}
-
-/// Whether a commit failed without a definite answer, while the store as a whole was available.
-fn is_unanswered(error: &DeltaTableError) -> bool {
-    let failed = RequestFailed::among_causes(error);
-    failed.is_some_and(|failed| failed.is_retryable && failed.outage.is_none())
-}
-
-/// The number of rows in a file that the library has written.
-fn rows_of(add: &Add) -> Result<u64, CoreError> {
-    match add.get_stats() {
-        Ok(Some(stats)) => Ok(stats.num_records as u64),
-        _ => Err(CoreError::Batch(format!(
-            "was written to {} without a count of its rows",
-            add.path
-        ))),
-    }
 }

@@ -350,8 +350,8 @@ fn check_file_count(
     Err(lake.cannot("checkpoint", format!("{problem}; nothing was written")))
 }
 
-/// Creates a compressing Parquet writer for the schema of `actions`. The kernel's writer can't
-/// compress.
+/// Creates a compressing Parquet writer for the schema of `actions`. The kernel's writer can't use
+/// zstd.
 fn new_file(actions: &RecordBatch) -> parquet::errors::Result<ArrowWriter<Vec<u8>>> {
     let properties = WriterProperties::builder()
         .set_compression(Compression::ZSTD(Default::default()))

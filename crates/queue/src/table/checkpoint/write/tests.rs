@@ -11,7 +11,7 @@ use crate::produce::notice::CheckpointOutcome;
 use crate::produce::options::ProducerOptions;
 use crate::produce::preload::{Writers, preload};
 use crate::produce::producer::Producer;
-use crate::storage::Purpose;
+use crate::storage::{Purpose, ReadObserver};
 use s3mq_clock::Anchor;
 use s3mq_server::Server;
 
@@ -182,12 +182,15 @@ async fn a_table_that_a_producer_refuses_gets_no_checkpoint() {
     assert_eq!(log_of(&lake).await, before);
 }
 
-/// The count of data files stops the checkpoint, even without the check that the table is writable.
 #[s3mq_testkit::test]
 async fn a_checkpoint_that_would_lack_files_does_not_appear() {
-    let (_server, lake) = table_with_a_sidecar().await;
+    let (_server, lake) = lake().await;
+    add_versions(&lake, 14).await;
     let before = log_of(&lake).await;
+    // Our count sees two files in the last entry, and the kernel sees one.
     let entries = Arc::new(EntriesRead::default());
+    let two_files = "{\"add\":{\"path\":\"a\"}}\n{\"add\":{\"path\":\"b\"}}";
+    entries.read(&lake.entry_key(14), two_files.as_bytes());
     let reads = ObservedReads::new(1, entries.clone());
     let store = lake.store().connect_observed(reads).await.unwrap();
     let place = Lake::new(&store, lake.prefix().clone()).unwrap();
@@ -202,7 +205,7 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
 
     let error = error.downcast::<CoreError>().unwrap().to_string();
     assert!(
-        error.contains("4 of the table's 14 data files; nothing was written"),
+        error.contains("14 of the table's 15 data files; nothing was written"),
         "{error}"
     );
     assert_eq!(log_of(&lake).await, before);
@@ -291,9 +294,13 @@ async fn a_checkpoint_is_made_after_one_that_lacks_a_part() {
             .unwrap();
         // After this, only the checkpoint says which files the table has.
         clean(&lake, 9).await;
-        let mut table = deltalake::DeltaTable::new(lake.log().clone());
+        let mut table = deltalake_core::DeltaTable::new(lake.log().clone());
         table.load().await.unwrap();
-        assert_eq!(table.get_file_uris().unwrap().count(), 8, "{is_cleaned}");
+        assert_eq!(
+            table.get_file_uris().await.unwrap().count(),
+            8,
+            "{is_cleaned}"
+        );
     }
 }
 
