@@ -303,6 +303,25 @@ fn the_other_client_is_a_difference_in_settings() {
 }
 
 #[test]
+fn a_report_and_a_comparison_name_the_measured_versions_of_the_library() {
+    let command = s3mq("compare older newer");
+    for (directory, version) in [("older", "1.1.5"), ("newer", "2.0.0")] {
+        copy_reference("delta", &command.path(directory), |file| {
+            as_deltalake(file);
+            file["run"]["deltalake_version"] = version.into();
+        });
+    }
+
+    let compared = command.run();
+
+    let comparison = on_one_line(&compared.exits(0).stdout);
+    let versions = "version of deltalake: 1.1.5 and 2.0.0";
+    compared.check(comparison.contains(versions), versions);
+    let report = compared.then("report older -o report.md").read("report.md");
+    assert!(report.contains("deltalake 1.1.5"), "{report}");
+}
+
+#[test]
 fn a_chosen_poll_interval_is_a_further_difference_between_two_clients() {
     let command = s3mq("compare ours chosen");
     copy_reference("delta", &command.path("ours"), |_| ());

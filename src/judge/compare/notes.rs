@@ -9,6 +9,7 @@ use crate::judge::gates::GateCheck;
 use crate::judge::welch::MIN_RUNS;
 use crate::results::result::StepReport;
 use crate::results::settings::later_kafka_defaults;
+use crate::spec::client::Client;
 
 /// The notes on two sets as a whole.
 pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
@@ -44,6 +45,7 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
             run.client
         ));
     }
+    notes.extend(on_library_versions(before, after));
     notes.extend(on_kafka_defaults(before, after));
     notes.extend(on_costs(before, after).into_iter().map(str::to_owned));
 
@@ -77,6 +79,24 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         }
     }
     notes
+}
+
+/// Returns a note if the runs have measured different versions of the deltalake library.
+fn on_library_versions(before: &RunSet, after: &RunSet) -> Option<String> {
+    let mut versions = Vec::new();
+    for run in before.runs.iter().chain(&after.runs).flatten() {
+        let version = run.info.origin.deltalake_version.as_str();
+        if run.measured.client == Client::Deltalake && !versions.contains(&version) {
+            versions.push(version);
+        }
+    }
+    if versions.len() < 2 {
+        return None;
+    }
+    Some(format!(
+        "the builds differ in their version of deltalake: {}",
+        versions.join(" and ")
+    ))
 }
 
 /// Returns a note if the builds that made the runs give Kafka's client different defaults.
