@@ -31,8 +31,6 @@ use crate::log::requests::{LISTED_PAUSE, LISTED_TRIES};
 const FORMAT_VERSION: u8 = 1;
 /// The bytes that frame a vector in a file: its size before it, and its checksum after it.
 const FRAME_BYTES: u64 = 8;
-/// The length of an empty inline vector. The kernel panics on some shorter texts.
-const MIN_INLINE_CHARACTERS: usize = 15;
 /// The table's location as given to the kernel.
 const ROOT: &str = "memory:///";
 
@@ -102,9 +100,6 @@ fn locate(
     let storage_type = vector.storage_type.parse()?;
     let text = &vector.path_or_inline_dv;
     let is_inline = storage_type == DeletionVectorStorageType::Inline;
-    if is_inline && text.len() < MIN_INLINE_CHARACTERS {
-        return Err("it is cut off".into());
-    }
     let offset = if is_inline { None } else { vector.offset };
     let descriptor = DeletionVectorDescriptor::try_new(
         storage_type,
