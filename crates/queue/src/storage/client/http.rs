@@ -13,7 +13,7 @@ use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
 use aws_smithy_runtime_api::client::result::ConnectorError;
 use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_runtime_api::shared::IntoShared;
-use bytes::Bytes;
+use http_body_util::BodyExt;
 use object_store::client::{HttpClient, HttpErrorKind};
 
 use super::http_settings::build;
@@ -90,10 +90,8 @@ async fn send_for_sdk(
         .try_into_http1x()
         .map_err(|error| ConnectorError::user(error.to_string().into()))?
         .into_parts();
-    let Some(body) = body.bytes() else {
-        return Err(ConnectorError::user("a body that is not in memory".into()));
-    };
-    let request = http::Request::from_parts(parts, Bytes::copy_from_slice(body).into());
+    let body = body.collect().await.map_err(ConnectorError::user)?;
+    let request = http::Request::from_parts(parts, body.to_bytes().into());
 
     let answer = client
         .execute(request)
