@@ -1,6 +1,7 @@
 //! Every form of an endpoint means the same to both clients, and nothing in the environment means
 //! another.
 
+use std::fs;
 use std::net::TcpListener;
 
 use rustix::process::Signal;
@@ -152,6 +153,44 @@ fn a_given_ca_certificate_is_trusted() {
         texts.push(tls(store.s3mq(command)).run().failure(1));
     }
     snapshot!(grouped(texts));
+}
+
+const DAMAGED_CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+
+#[test]
+fn a_damaged_ca_certificate_is_refused_by_name() {
+    let store = Store::start();
+    let check = store.s3mq("check --ca-cert ca.pem");
+    fs::write(check.path("ca.pem"), DAMAGED_CERTIFICATE).unwrap();
+
+    let finished = check
+        .env("MINIO_S3_ENDPOINT", &tls_proxy(store.endpoint()))
+        .run();
+
+    finished
+        .exits(2)
+        .complains(&["--ca-cert ca.pem", "damaged"]);
+}
+
+#[test]
+fn the_systems_authorities_may_be_missing_or_partly_unreadable() {
+    let store = Store::start();
+    let endpoint = tls_proxy(store.endpoint());
+    let send_trusting = |bundle: &str| {
+        let send = store.s3mq("send --lake-path queue");
+        fs::write(send.path("bundle.pem"), bundle).unwrap();
+        send.env("MINIO_S3_ENDPOINT", &endpoint)
+            .env("SSL_CERT_FILE", "bundle.pem")
+            .env("SSL_CERT_DIR", ".")
+            .run()
+    };
+    let ours = fs::read_to_string(AUTHORITY).unwrap();
+
+    let without_any = send_trusting("");
+    let with_ours = send_trusting(&format!("{DAMAGED_CERTIFICATE}{ours}"));
+
+    without_any.exits(1).complains(&["--ca-cert"]);
+    with_ours.exits(0);
 }
 
 #[test]

@@ -17,7 +17,13 @@ pub(in crate::storage) fn build(
     config: &Config,
     builder: reqwest::ClientBuilder,
 ) -> Result<HttpClient, StoreError> {
-    let builder = builder
+    // Reading the system's certificates would take much of a short command's time.
+    let authorities = if config.plain_http() {
+        Vec::new()
+    } else {
+        config.trust.all_authorities()
+    };
+    let client = builder
         .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(config.connect_timeout())
         .http1_only()
@@ -30,15 +36,10 @@ pub(in crate::storage) fn build(
         // A signed request must not be sent to another host than the endpoint.
         .redirect(reqwest::redirect::Policy::none())
         .dns_resolver(Arc::new(Resolver::default()))
-        .tls_danger_accept_invalid_certs(config.trust == Trust::Anyone);
-    let builder = if config.plain_http() {
-        // Reading the system's certificates would take much of a short command's time.
-        builder.tls_certs_only([])
-    } else {
-        // `Config::resolve` has already checked that the authorities can be read.
-        builder.tls_certs_merge(config.trust.authorities().unwrap_or_default())
-    };
-    let client = builder
+        // reqwest's own verifier fails on a system without authorities, and its errors on macOS
+        // don't name their cause.
+        .tls_certs_only(authorities)
+        .tls_danger_accept_invalid_certs(config.trust == Trust::Anyone)
         .build()
         .map_err(|error| StoreError::other(crate::storage::one_line(&error)))?;
     Ok(HttpClient::new(Client(client)))
@@ -63,7 +64,9 @@ impl HttpService for Client {
 }
 
 fn http_error(error: reqwest::Error) -> HttpError {
-    let kind = if error.is_timeout() {
+    let kind = if error.is_builder() {
+        HttpErrorKind::InvalidRequest
+    } else if error.is_timeout() {
         HttpErrorKind::Timeout
     } else {
         HttpErrorKind::Request

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use reqwest::Certificate;
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use url::Url;
 
 use super::ConfigError;
 use super::aws::AwsSettings;
-use crate::storage::answers::outcome::one_line;
 
 /// Which server certificates are trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,18 +24,37 @@ pub enum Trust {
 }
 
 impl Trust {
+    /// The given certificate authorities, and those of the system that can be read.
+    pub(in crate::storage) fn all_authorities(&self) -> Vec<Certificate> {
+        // `Config::resolve` has already checked that the given authorities can be read.
+        let mut all = self.authorities().unwrap_or_default();
+        let of_system = rustls_native_certs::load_native_certs().certs;
+        all.extend(of_system.into_iter().filter_map(readable));
+        all
+    }
+
     /// The certificate authorities that are trusted besides the system's. Fails with what is wrong
     /// with the PEM file.
-    pub(in crate::storage) fn authorities(&self) -> Result<Vec<Certificate>, String> {
+    fn authorities(&self) -> Result<Vec<Certificate>, String> {
         let Self::Also(pem) = self else {
             return Ok(Vec::new());
         };
-        match Certificate::from_pem_bundle(pem) {
-            Ok(found) if found.is_empty() => Err("it has no certificate in PEM form".to_owned()),
-            Ok(found) => Ok(found),
-            Err(error) => Err(one_line(&error)),
+        let mut found = Vec::new();
+        for der in CertificateDer::pem_slice_iter(pem) {
+            let certificate = der.ok().and_then(readable);
+            found.push(certificate.ok_or("it has a damaged certificate")?);
         }
+        if found.is_empty() {
+            return Err("it has no certificate in PEM form".to_owned());
+        }
+        Ok(found)
     }
+}
+
+/// The certificate, unless rustls can't read it. reqwest would then refuse to build a client.
+fn readable(der: CertificateDer<'_>) -> Option<Certificate> {
+    RootCertStore::empty().add(der.clone()).ok()?;
+    Certificate::from_der(&der).ok()
 }
 
 /// Checks the `chosen` trust. AWS's CA bundle applies only if the user has kept the default.
