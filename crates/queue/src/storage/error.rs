@@ -5,7 +5,7 @@ use std::error::Error;
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use url::{Position, Url};
 
-use super::answers::error_text::{compact, is_out_of_files};
+use super::answers::error_text::{compact, is_out_of_files, network_cause};
 use super::answers::mismatch::Mismatch;
 use super::answers::outcome::{
     Authorization, Outcome, RequestFailed, describe_refusal, is_transient, one_line,
@@ -109,7 +109,8 @@ impl StoreError {
             error,
             SdkError::DispatchFailure(_) | SdkError::TimeoutError(_)
         ) {
-            return Self::unreachable(config, &one_line(error), Mismatch::of(error));
+            let cause = one_line(network_cause(error));
+            return Self::unreachable(config, &cause, Mismatch::of(error));
         }
         let Some(response) = error.raw_response() else {
             return Self::other(format!("{place}: {}", one_line(error)));

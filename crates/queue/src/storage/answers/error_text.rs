@@ -19,6 +19,15 @@ pub(in crate::storage) fn chain<'a>(
     })
 }
 
+/// Why the HTTP client couldn't send a request, without the errors around that cause. Any other
+/// error is returned as it is.
+pub(in crate::storage) fn network_cause<'a>(
+    error: &'a (dyn Error + 'static),
+) -> &'a (dyn Error + 'static) {
+    let of_client = chain(error).find(|cause| cause.is::<reqwest::Error>());
+    of_client.and_then(Error::source).unwrap_or(error)
+}
+
 /// Whether this process or the system has run out of file descriptors.
 pub(in crate::storage) fn is_out_of_files(error: &(dyn Error + 'static)) -> bool {
     let out_of_files = [Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
