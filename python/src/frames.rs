@@ -5,7 +5,7 @@
 //! a whole row is null.
 #![allow(unsafe_code, reason = "Arrow's C data interface")]
 
-use std::ffi::{CStr, c_int};
+use std::ffi::{CStr, c_int, c_void};
 use std::iter::{from_fn, once};
 
 use arrow_array::cast::AsArray;
@@ -147,7 +147,7 @@ impl Frames {
         let mut stream =
             Stream(unsafe { FFI_ArrowArrayStream::from_raw(stream_at.cast().as_ptr()) });
         let schema = stream
-            .get(stream.0.get_schema, FFI_ArrowSchema::empty())
+            .get(stream.0.get_schema(), FFI_ArrowSchema::empty())
             .map_err(invalid)?;
         let arrays = from_fn(move || stream.next_array().transpose()).fuse();
         Self::new(&schema, arrays, exporter, table)
@@ -206,10 +206,25 @@ impl Frames {
     }
 }
 
+/// The first fields of `ArrowArray` in Arrow's C data interface. `FFI_ArrowArray` is that struct,
+/// but keeps its fields private.
+#[repr(C)]
+struct ArrayFields {
+    length: i64,
+    null_count: i64,
+    offset: i64,
+    n_buffers: i64,
+    n_children: i64,
+    buffers: *mut *const c_void,
+    children: *mut *mut FFI_ArrowArray,
+}
+
 /// Hides the buffers of all arrays of the type Null. polars exports a validity buffer for them,
 /// which Arrow refuses to import.
 fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
     use DataType::*;
+    // SAFETY: the C data interface fixes the layout of both structs.
+    let array = unsafe { &mut *std::ptr::from_mut(array).cast::<ArrayFields>() };
     let children = match kind {
         Null => {
             array.n_buffers = 0;
@@ -221,7 +236,7 @@ fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
         }
         _ => return,
     };
-    for (index, child) in children.iter().enumerate().take(array.num_children()) {
+    for (index, child) in children.iter().enumerate().take(array.n_children as usize) {
         // SAFETY: `index` is below the array's number of children, and we own the array with its
         // children.
         hide_buffers_of_nulls(
@@ -269,7 +284,7 @@ type Getter<T> = Option<unsafe extern "C" fn(*mut FFI_ArrowArrayStream, *mut T) 
 impl Stream {
     /// The next array; `None` at the end, which the stream marks with a released array.
     fn next_array(&mut self) -> Result<Option<FFI_ArrowArray>, ArrowError> {
-        let array = self.get(self.0.get_next, FFI_ArrowArray::empty())?;
+        let array = self.get(self.0.get_next(), FFI_ArrowArray::empty())?;
         if array.is_released() {
             return Ok(None);
         }
@@ -278,7 +293,7 @@ impl Stream {
 
     /// Calls the stream's C callback `getter`, which fills in `value`.
     fn get<T>(&mut self, getter: Getter<T>, mut value: T) -> Result<T, ArrowError> {
-        let (Some(getter), Some(_)) = (getter, self.0.release) else {
+        let (Some(getter), Some(_)) = (getter, self.0.release()) else {
             return Err(ArrowError::CDataInterface(
                 "the stream was read before".into(),
             ));
@@ -290,7 +305,7 @@ impl Stream {
                 return Ok(value);
             }
             Err(ArrowError::CDataInterface(
-                match self.0.get_last_error.map(|get| get(&mut self.0)) {
+                match self.0.get_last_error().map(|get| get(&mut self.0)) {
                     Some(text) if !text.is_null() => {
                         CStr::from_ptr(text).to_string_lossy().into_owned()
                     }
