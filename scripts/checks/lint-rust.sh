@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 # Without `biased;`, tokio draws the order of the branches, and a simulation's seed doesn't control that.
-unbiased=$(grep -rlPz --include='*.rs' 'select! *\{(\s*//.*)*+(?!\s*biased;)' src crates python tests || [ $? = 1 ])
+unbiased=$(grep -rlPz --include='*.rs' '\bselect! *\{(\s*//.*)*+(?!\s*biased;)' src crates python tests || [ $? = 1 ])
 if [ -n "$unbiased" ]; then
   echo "${unbiased//$'\n'/, }: a select! lacks 'biased;'; add it, in an order that starves no branch" >&2
   exit 1
