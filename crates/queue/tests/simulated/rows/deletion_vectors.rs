@@ -102,7 +102,7 @@ async fn a_bad_vector_stops_the_consumer_before_any_row_of_its_file() {
         vector
     };
     let cases = [
-        (vector("i", ""), "cut off"),
+        (vector("i", ""), "at least 4 bytes"),
         (vector("x", INLINE), "Unsupported"),
         (
             with(vector("i", INLINE), "cardinality", 3),
