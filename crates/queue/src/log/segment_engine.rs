@@ -93,7 +93,7 @@ fn list_segment(segment: Segment, start: Url, first_version: u64) -> Results<Fil
 }
 
 /// The `files` of a sorted listing that come before `end`.
-fn before(files: Results<FileMeta>, end: Option<Url>) -> Results<FileMeta> {
+fn files_before(files: Results<FileMeta>, end: Option<Url>) -> Results<FileMeta> {
     let Some(end) = end else {
         return files;
     };
@@ -110,7 +110,7 @@ impl StorageHandler for SegmentEngine {
             && let Some(segment) = self.find_segment(first_version)
         {
             let files = list_segment(segment, start.clone(), first_version);
-            return Ok(before(files, end.cloned()));
+            return Ok(files_before(files, end.cloned()));
         }
         self.inner.storage_handler().list_from(start, end)
     }

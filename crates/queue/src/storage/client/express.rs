@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use s3mq_clock::BootInstant;
 use serde::Deserialize;
 
+use super::payload_hash::cannot_sign;
 use crate::storage::answers::outcome::{Outcome, note};
 use crate::storage::answers::xml::ErrorBody;
 use crate::storage::config::Config;
@@ -206,7 +207,7 @@ impl SessionSigner {
         AwsAuthorizer::new(keys, "s3", &self.config.region)
             .with_sign_payload(false)
             .try_authorize(request, None)
-            .map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, error))
+            .map_err(cannot_sign)
     }
 
     /// Signs and sends a request. Forgets the session if the store says that it has ended.

@@ -78,10 +78,15 @@ impl HttpService for PayloadSigner {
             AwsAuthorizer::new(&keys, "s3", &self.config.region)
                 .with_sign_payload(!self.config.unsigned_payload())
                 .try_authorize(&mut request, digest)
-                .map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, error))?;
+                .map_err(cannot_sign)?;
         }
         self.inner.execute(request).await
     }
+}
+
+/// The error of a request that can't be signed. Another attempt would fail in the same way.
+pub(super) fn cannot_sign(error: object_store::Error) -> HttpError {
+    HttpError::new(HttpErrorKind::InvalidRequest, error)
 }
 
 fn failed(error: impl std::error::Error + Send + Sync + 'static) -> HttpError {

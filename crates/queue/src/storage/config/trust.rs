@@ -27,7 +27,7 @@ impl Trust {
     /// The given certificate authorities, and those of the system that can be read.
     pub(in crate::storage) fn all_authorities(&self) -> Vec<Certificate> {
         // `Config::resolve` has already checked that the given authorities can be read.
-        let mut all = self.authorities().unwrap_or_default();
+        let mut all = self.given_authorities().unwrap_or_default();
         let of_system = rustls_native_certs::load_native_certs().certs;
         all.extend(of_system.into_iter().filter_map(readable));
         all
@@ -35,7 +35,7 @@ impl Trust {
 
     /// The certificate authorities that are trusted besides the system's. Fails with what is wrong
     /// with the PEM file.
-    fn authorities(&self) -> Result<Vec<Certificate>, String> {
+    fn given_authorities(&self) -> Result<Vec<Certificate>, String> {
         let Self::Also(pem) = self else {
             return Ok(Vec::new());
         };
@@ -69,7 +69,9 @@ pub(super) fn resolve_trust(
     {
         return Err(ConfigError::NoCertificates(url.clone()));
     }
-    chosen.authorities().map_err(ConfigError::Authorities)?;
+    chosen
+        .given_authorities()
+        .map_err(ConfigError::Authorities)?;
 
     let has_tls = endpoint.is_none_or(|url| url.scheme() == "https");
     match &aws.ca_bundle {
@@ -83,6 +85,6 @@ pub(super) fn resolve_trust(
 fn read_bundle(path: &str) -> Result<Trust, String> {
     let pem = std::fs::read(path).map_err(|error| error.to_string())?;
     let trust = Trust::Also(pem.into());
-    trust.authorities()?;
+    trust.given_authorities()?;
     Ok(trust)
 }

@@ -41,6 +41,12 @@ pub(super) struct Uploaded {
     pub stored_us: i64,
 }
 
+/// The files of a batch, and the stamps of the whole batch.
+struct Flushed {
+    adds: Vec<Add>,
+    stamps: ProducerStamps,
+}
+
 impl Uploader {
     /// `failed_upload` is the one that the store of `table` fills.
     pub(super) fn new(
@@ -74,7 +80,8 @@ impl Uploader {
         if let Some(error) = self.failed_upload.take() {
             return Err(failed_call(&self.lake, "writing", &error));
         }
-        let (adds, stamps) = flushed.map_err(|error| failed_call(&self.lake, "writing", &error))?;
+        let Flushed { adds, stamps } =
+            flushed.map_err(|error| failed_call(&self.lake, "writing", &error))?;
 
         let mut uploaded = Uploaded {
             adds: Vec::new(),
@@ -101,13 +108,13 @@ impl Uploader {
         Ok(uploaded)
     }
 
-    /// Encodes and uploads a batch. Returns its files, and the stamps of the whole batch.
+    /// Encodes and uploads a batch.
     async fn flush(
         &mut self,
         mut batch: Batch,
         producer: i32,
         first_seq: u64,
-    ) -> DeltaResult<(Vec<Add>, ProducerStamps)> {
+    ) -> DeltaResult<Flushed> {
         let queued_us = self.anchor.now_us();
         let sealed_us = batch.sealed_us.unwrap_or(queued_us);
         let handed_over = std::mem::take(&mut batch.handed_over);
@@ -129,7 +136,7 @@ impl Uploader {
             encoded_us,
             stored_us: self.anchor.now_us(),
         };
-        Ok((adds, stamps))
+        Ok(Flushed { adds, stamps })
     }
 }
 
