@@ -109,7 +109,7 @@ impl Roles {
             ..QueueSpec::default()
         };
         let mut spec = RunSpec::on(Target::delta(table, Client::S3mq, queue));
-        spec.workload.message = self.message.clone();
+        spec.topic.message = self.message.clone();
         spec.timing.warmup_seconds = self.warmup.as_secs_f64();
         spec
     }

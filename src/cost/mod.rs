@@ -30,5 +30,5 @@ pub(crate) use run::{Expense, add_costs, add_unmeasured_costs, bill_whole_payloa
 pub(crate) use time::retention_in_words;
 pub(crate) use traffic::Traffic;
 pub(crate) use traffic::footprint::Stored;
-pub(crate) use workload::topic::Topic;
+pub(crate) use workload::messages::Messages;
 pub(crate) use workload::{Deployment, PriceOrigin};

@@ -26,12 +26,12 @@ pub(crate) fn add_costs(
 /// Bills an older result for its whole payload file, and not only for the records that it has sent.
 /// The file may be gone, so only the sizes of the records are compared.
 pub(crate) fn bill_whole_payload_file(step: &mut StepReport, info: &RunInfo) {
-    let has_file = info.spec.workload.payload_file.is_some() && step.has_store();
+    let has_file = info.spec.topic.payload_file.is_some() && step.has_store();
     if !has_file || step.whole_file_factor.is_some() {
         return;
     }
     let deployment = Deployment::new(info);
-    let factor = deployment.topic.size_factor_in(step).recip();
+    let factor = deployment.messages.size_factor_in(step).recip();
     // A run that has sent the records evenly keeps its stored bill.
     if (factor - 1.0).abs() > 0.01 {
         step.whole_file_factor = Some(factor);

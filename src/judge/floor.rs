@@ -78,7 +78,7 @@ impl Run {
         }
 
         let min_messages = MIN_MESSAGES_PER_FILE * self.measured.producer.files;
-        let is_spread = self.info.spec.workload.arrival != Arrival::Burst
+        let is_spread = self.info.spec.topic.arrival != Arrival::Burst
             && self.measured.producer.committed >= min_messages;
         if !is_spread {
             return None;

@@ -117,10 +117,7 @@ fn phrase(setting: &str, sweep: &Sweep) -> Phrase {
         "producers" | "consumers" | "tables" | "keys" => format!("{value} {setting}"),
         INTERVAL => interval_name(info.spec.commit_interval()),
         "seconds_to_stream" => format!("runs of {} s", info.spec.timing.duration),
-        "message_bytes" => format!(
-            "{} bytes",
-            grouped(info.spec.workload.message.bytes() as u64)
-        ),
+        "message_bytes" => format!("{} bytes", grouped(info.spec.topic.message.bytes() as u64)),
         "store" => match &info.environment.store_model {
             Some(model) => format!("modelled {}", model.name),
             None => sweep.first().label().to_owned(),

@@ -81,7 +81,7 @@ impl Run {
             kafka_runs: Vec::new(),
             shows_dollars: shows_dollars(&info, goals),
             may_run_auto: !info.spec.timing.until_decided
-                && info.spec.workload.consumer_pause.is_none(),
+                && info.spec.topic.consumer_pause.is_none(),
             objective,
             asserted,
             info,

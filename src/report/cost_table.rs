@@ -21,7 +21,7 @@ pub(super) fn cost_table(info: &RunInfo, runs: &[Run]) -> String {
 }
 
 fn cost_heading(info: &RunInfo) -> String {
-    let producers = info.spec.workload.producers;
+    let producers = info.spec.topic.producers;
     let consumers = info.spec.all_consumers();
     let pace = if info.spec.ages() {
         " at each run's pace,"
@@ -140,7 +140,7 @@ fn deployment_notes(info: &RunInfo, runs: &[Run]) -> String {
             "the machines of the store cost {usd} a month, whatever their load\n"
         ));
     }
-    if info.spec.workload.producers == 1 && info.spec.all_consumers() == 1 {
+    if info.spec.topic.producers == 1 && info.spec.all_consumers() == 1 {
         text.push_str("to measure the cost of more clients, give --producers and --consumers\n");
     }
     if let Some(bill) = last_step.measured.bill {

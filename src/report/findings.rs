@@ -219,16 +219,13 @@ fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
 /// The size of the messages, and the numbers of producers and consumers.
 fn describe_workload(info: &RunInfo) -> String {
     let messages = match info.spec.rows() {
-        Some(_) => format!(
-            "rows of {} bytes as JSON",
-            info.spec.workload.message.bytes()
-        ),
-        None => format!("messages of {} bytes", info.spec.workload.message.bytes()),
+        Some(_) => format!("rows of {} bytes as JSON", info.spec.topic.message.bytes()),
+        None => format!("messages of {} bytes", info.spec.topic.message.bytes()),
     };
     let spec = &info.spec;
     let mut text = format!(
         "{messages}, producers: {}, consumers: {}",
-        spec.workload.producers, spec.workload.consumers
+        spec.topic.producers, spec.topic.consumers
     );
     let subscriptions: Vec<_> = spec
         .subscription_names()

@@ -316,9 +316,9 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let spec = &info.spec;
     row.text("store", &info.environment.store);
     row.text("begun", &info.origin.begun);
-    row.count("producers", spec.workload.producers.into());
-    row.count("consumers", spec.workload.consumers.into());
-    row.count("tables", spec.workload.tables.into());
+    row.count("producers", spec.topic.producers.into());
+    row.count("consumers", spec.topic.consumers.into());
+    row.count("tables", spec.topic.tables.into());
     match spec.commit_interval() {
         CommitInterval::Ms(ms) => row.count("autocommit_duration_ms", ms),
         CommitInterval::Auto => row.text("autocommit_duration_ms", "auto"),
@@ -326,8 +326,8 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     row.flag("group_commit", spec.has_group_commit());
     let keys = info.key_profile().map_or(0, |keys| keys.count());
     row.count("keys", keys.into());
-    row.text("partition_by", &value_name(&spec.workload.partition_by));
-    row.count("message_bytes", info.spec.workload.message.bytes() as u64);
+    row.text("partition_by", &value_name(&spec.topic.partition_by));
+    row.count("message_bytes", info.spec.topic.message.bytes() as u64);
     row.rate("megabytes_per_second", info.megabytes_per_second(step));
 }
 

@@ -52,8 +52,8 @@ fn heading(info: &RunInfo, runs: &[Run]) -> String {
 }
 
 fn describe_messages(info: &RunInfo) -> String {
-    let Some(payload) = &info.spec.workload.payload_file else {
-        return format!("{}-byte messages", info.spec.workload.message.bytes());
+    let Some(payload) = &info.spec.topic.payload_file else {
+        return format!("{}-byte messages", info.spec.topic.message.bytes());
     };
     let file = payload.file.display();
     let mean_bytes = payload.mean_bytes;
@@ -93,7 +93,7 @@ pub(super) fn kafka_settings(kafka: &KafkaInfo) -> String {
 fn rate_notes(run: &Run) -> Vec<String> {
     let info = &run.info;
     let mut notes = notes(run);
-    if info.spec.workload.consumer_pause.is_some() {
+    if info.spec.topic.consumer_pause.is_some() {
         notes.extend(pause_notes(&run.measured));
     }
     if let Some(ms) = info.full_file_ms(run.rate()) {

@@ -313,7 +313,7 @@ impl RunInfo {
 
     /// Like [`Self::mean_message_bytes`], for the messages that a run has sent.
     pub(crate) fn sent_message_bytes(&self, step: &StepReport) -> f64 {
-        if self.spec.workload.payload_file.is_none() {
+        if self.spec.topic.payload_file.is_none() {
             return self.mean_message_bytes();
         }
         self.mean_message_bytes() * step.size_factor(self.expected_data_bytes())

@@ -56,7 +56,7 @@ fn blank_what_never_counts(info: &mut RunInfo) {
 
     // The padding changes a figure only if it is compressed.
     if !info.is_compressed() {
-        info.spec.workload.message.payload = Padding::Random;
+        info.spec.topic.message.payload = Padding::Random;
     }
     if let Some(kafka) = info.spec.kafka_mut() {
         kafka.librdkafka_version.clear();

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::base::system::machine::Machine;
 use crate::results::result::StepReport;
 use crate::results::scope::{Scope, blank_defaults_of_client};
-use crate::spec::Workload;
+use crate::spec::Topic;
 use crate::spec::client::Client;
 use crate::spec::info::{RunInfo, option_of_setting};
 use crate::spec::options::PollPolicy;
@@ -289,8 +289,8 @@ pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
 
 /// Whether two transports were given the same work, so that their results can be compared.
 pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
-    let (one, other) = (&a.spec.workload, &b.spec.workload);
-    let records = |workload: &Workload| workload.payload_file.as_ref().map(|file| file.records);
+    let (one, other) = (&a.spec.topic, &b.spec.topic);
+    let records = |topic: &Topic| topic.payload_file.as_ref().map(|file| file.records);
     let same_messages = one.message.bytes() == other.message.bytes()
         && records(one) == records(other)
         && one.key_count == other.key_count

@@ -264,8 +264,8 @@ impl RunInfo {
         let CommitInterval::Ms(interval_ms) = self.spec.commit_interval() else {
             return None;
         };
-        let bytes_per_second = rate.per_second() * self.mean_bytes_in_batch()
-            / f64::from(self.spec.workload.producers);
+        let bytes_per_second =
+            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.spec.topic.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
@@ -319,9 +319,9 @@ impl RunInfo {
 
     /// Mean size of a message without its key, in bytes. For a row, this is the size of its JSON.
     pub(crate) fn mean_message_bytes(&self) -> f64 {
-        match &self.spec.workload.payload_file {
+        match &self.spec.topic.payload_file {
             Some(file) => file.mean_bytes,
-            None => self.spec.workload.message.bytes() as f64,
+            None => self.spec.topic.message.bytes() as f64,
         }
     }
 }

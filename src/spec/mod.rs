@@ -39,14 +39,14 @@ pub(crate) use target::{ClientSpec, KafkaSpec, QueueSpec, TableSpec, Target, Tra
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "StoredSpec", into = "StoredSpec")]
 pub(crate) struct RunSpec {
-    pub(crate) workload: Workload,
+    pub(crate) topic: Topic,
     pub(crate) timing: Timing,
     pub(crate) target: Target,
 }
 
 /// The messages, and who sends and receives them.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Workload {
+pub(crate) struct Topic {
     /// The number of producers on all tables together. They share the rate.
     pub(crate) producers: u16,
     /// The number of consumers on each table. With subscriptions, each subscription has this many.
@@ -78,7 +78,7 @@ pub(crate) struct Workload {
 }
 
 /// One producer and one consumer of the smallest messages.
-impl Default for Workload {
+impl Default for Topic {
     fn default() -> Self {
         Self {
             producers: 1,
@@ -173,14 +173,14 @@ impl RunSpec {
     /// A run of the default workload, without an end.
     pub(crate) fn on(target: Target) -> Self {
         Self {
-            workload: Workload::default(),
+            topic: Topic::default(),
             timing: Timing::default(),
             target,
         }
     }
 
     pub(crate) fn has_keys(&self) -> bool {
-        self.workload.key_count.is_some() || self.workload.key_field.is_some()
+        self.topic.key_count.is_some() || self.topic.key_field.is_some()
     }
 
     /// The keys of the messages, which may be these `records`; `None` if messages have no keys.
@@ -193,16 +193,16 @@ impl RunSpec {
 
     /// Reads this run's payload file from `path`; `None` if that fails, or the run has no such file.
     pub(crate) fn reread_records(&self, path: &Path) -> Option<Records> {
-        let format = self.workload.payload_file.as_ref()?.format;
-        Records::read(path, format, self.workload.key_field.as_deref()).ok()
+        let format = self.topic.payload_file.as_ref()?.format;
+        Records::read(path, format, self.topic.key_field.as_deref()).ok()
     }
 
     fn drawn_keys(&self) -> Option<Keys> {
-        let workload = &self.workload;
+        let topic = &self.topic;
         Some(Keys::new(
-            workload.key_count?,
-            workload.key_distribution,
-            workload.seed,
+            topic.key_count?,
+            topic.key_distribution,
+            topic.seed,
         ))
     }
 
@@ -212,14 +212,14 @@ impl RunSpec {
 
     /// The number of the table that producer or consumer `number` uses. Both numbers count from 1.
     pub(crate) fn table_of(&self, number: u16) -> u16 {
-        (number - 1) % self.workload.tables + 1
+        (number - 1) % self.topic.tables + 1
     }
 
     /// The number of consumer groups, which is how many times each message is delivered. Each
     /// subscription is a group. Without subscriptions, each consumer is a group of its own.
     pub(crate) fn consumer_groups(&self) -> u16 {
         match self.subscription_names().len() {
-            0 => self.workload.consumers,
+            0 => self.topic.consumers,
             subscriptions => u16::try_from(subscriptions).unwrap_or(u16::MAX),
         }
     }
@@ -227,7 +227,7 @@ impl RunSpec {
     /// How many consumers one group has on each table. They share that table's messages.
     pub(crate) fn members(&self) -> u16 {
         if self.has_subscription() {
-            self.workload.consumers
+            self.topic.consumers
         } else {
             1
         }
@@ -240,13 +240,13 @@ impl RunSpec {
 
     /// The total number of consumers, over all groups and tables.
     pub(crate) fn all_consumers(&self) -> u16 {
-        self.consumers_per_table() * self.workload.tables
+        self.consumers_per_table() * self.topic.tables
     }
 
     /// The table and the group of the consumer with this number. Consumers are numbered group by
     /// group.
     pub(crate) fn assignment_of(&self, consumer: u16) -> Assignment {
-        let group = (consumer - 1) / (self.members() * self.workload.tables);
+        let group = (consumer - 1) / (self.members() * self.topic.tables);
         Assignment {
             table: self.table_of(consumer),
             group: group.into(),

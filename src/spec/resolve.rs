@@ -35,8 +35,8 @@ impl RunSpec {
     pub(crate) fn resolve(mut self, timing: GivenTiming) -> Result<Self, FlagConflict> {
         self.check_processes(MAX_PROCESSES)?;
         if let Some(subscription) = self.subscription() {
-            subscription.check(self.workload.consumers)?;
-            if self.workload.consumer_pause.is_some() {
+            subscription.check(self.topic.consumers)?;
+            if self.topic.consumer_pause.is_some() {
                 return Err(FlagConflict::PauseWithSubscription);
             }
         }
@@ -49,8 +49,8 @@ impl RunSpec {
     /// Checks that the producers can be divided among the tables, and that there aren't too many
     /// processes.
     pub(crate) fn check_processes(&self, max_processes: u32) -> Result<(), FlagConflict> {
-        let producers = self.workload.producers;
-        let tables = self.workload.tables;
+        let producers = self.topic.producers;
+        let tables = self.topic.tables;
         if !producers.is_multiple_of(tables) {
             return Err(FlagConflict::UnevenProducers { producers, tables });
         }
@@ -60,7 +60,7 @@ impl RunSpec {
         if processes > max_processes.into() {
             return Err(FlagConflict::TooManyProcesses {
                 producers,
-                consumers: self.workload.consumers,
+                consumers: self.topic.consumers,
                 subscriptions: self.subscription_names().len(),
                 tables,
                 processes,
@@ -72,7 +72,7 @@ impl RunSpec {
     /// Sets a table's commit interval and poll interval, and turns group commit on or off.
     fn resolve_commits(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
         let interval = timing.commit_interval;
-        let producers_per_table = self.workload.producers / self.workload.tables;
+        let producers_per_table = self.topic.producers / self.topic.tables;
         if let Some(table) = self.table_mut() {
             if producers_per_table > 1 && interval == CommitInterval::Auto {
                 return Err(FlagConflict::SharedTableWithAuto);
@@ -92,7 +92,7 @@ impl RunSpec {
 
     /// Whether these producers use group commit unless they are told not to.
     pub(crate) fn group_commit_pays(&self) -> bool {
-        let producers_per_table = self.workload.producers / self.workload.tables;
+        let producers_per_table = self.topic.producers / self.topic.tables;
         group_commit_pays(
             producers_per_table.into(),
             self.commit_interval().as_duration(),
@@ -122,7 +122,7 @@ impl RunSpec {
     /// Checks that a consumer has time to catch up after its pause, and that retention doesn't
     /// expire its messages during the pause.
     fn check_consumer_pause(&self) -> Result<(), FlagConflict> {
-        let Some(pause) = self.workload.consumer_pause else {
+        let Some(pause) = self.topic.consumer_pause else {
             return Ok(());
         };
         let max_seconds = self.timing.measured_seconds / 3.0;

@@ -44,7 +44,7 @@ impl Kind {
     pub(crate) fn name_in(self, spec: &RunSpec, number: u16) -> String {
         let count = match self {
             Self::Preload => 1,
-            Self::Producer => spec.workload.producers,
+            Self::Producer => spec.topic.producers,
             Self::Consumer => spec.all_consumers(),
         };
         let name = self.name(number, count.into());
@@ -123,7 +123,7 @@ impl Role {
     pub(crate) fn portable(&self) -> Self {
         let mut role = self.clone();
         role.paths = Paths::default();
-        if let Some(payload) = &mut role.spec.workload.payload_file {
+        if let Some(payload) = &mut role.spec.topic.payload_file {
             payload.file.clear();
         }
         role
@@ -140,7 +140,7 @@ impl Role {
 
     /// The payload file on this host, if the bench has one.
     pub(crate) fn payload_file(&self) -> PayloadFileArgs {
-        let file = self.spec.workload.payload_file.as_ref();
+        let file = self.spec.topic.payload_file.as_ref();
         let format = file.map(|file| file.format);
         PayloadFileArgs {
             payload_file: self.paths.payload.clone(),
@@ -152,19 +152,19 @@ impl Role {
     pub(crate) fn producer(&self) -> Result<ProducerSettings, Failure> {
         let table = self.spec.rows().map(|rows| &rows.table);
         let file = self.payload_file();
-        let key_field = self.spec.workload.key_field.as_deref();
+        let key_field = self.spec.topic.key_field.as_deref();
         let records = file.read(key_field).map_err(Failure::usage)?;
         let schedule = self.schedule(records.as_ref());
         refuse_empty_schedule(&schedule)?;
         // A worker's file may have changed, so its rows are checked again.
         file.as_rows(records.as_ref(), table)?;
         if records.is_none() {
-            self.spec.workload.message.size().map_err(Failure::usage)?;
+            self.spec.topic.message.size().map_err(Failure::usage)?;
         }
         Ok(ProducerSettings {
             producer_id: self.number.into(),
             records: records.map(Arc::new),
-            maintains_table: self.number <= self.spec.workload.tables,
+            maintains_table: self.number <= self.spec.topic.tables,
             ..ProducerSettings::new(self.spec.clone(), self.anchor.clone(), schedule)
         })
     }
@@ -173,23 +173,20 @@ impl Role {
     /// producer sends.
     fn schedule(&self, records: Option<&Records>) -> Schedule {
         let spec = &self.spec;
-        let seed = spec.workload.seed;
-        let share = Share::new(self.number, spec.workload.producers);
+        let seed = spec.topic.seed;
+        let share = Share::new(self.number, spec.topic.producers);
         Schedule::Paced {
             rate: self.rate,
             messages: self.rate.messages_in(spec.timing.duration),
-            arrival: spec.workload.arrival,
+            arrival: spec.topic.arrival,
             seed,
-            share: spec
-                .workload
-                .partition_by
-                .apply_to(share, spec.keys(records)),
+            share: spec.topic.partition_by.apply_to(share, spec.keys(records)),
         }
     }
 
     /// The settings of this role as a consumer.
     pub(crate) fn consumer(&self) -> ConsumerSettings {
-        let messages_per_second = self.rate.per_second() / f64::from(self.spec.workload.tables);
+        let messages_per_second = self.rate.per_second() / f64::from(self.spec.topic.tables);
         let group = self.spec.assignment_of(self.number).group;
         ConsumerSettings {
             start: self
@@ -210,7 +207,7 @@ impl Role {
             return None;
         }
         let spec = &self.spec;
-        let length = spec.workload.consumer_pause?;
+        let length = spec.topic.consumer_pause?;
         let warmup_seconds = spec.timing.warmup_seconds;
         let after_seconds = warmup_seconds + (spec.timing.measured_seconds - length.as_f64()) / 2.0;
         Some(Pause {

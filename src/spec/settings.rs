@@ -114,7 +114,7 @@ impl ConsumerSettings {
 
     /// The number of producers on the consumer's table.
     pub(crate) fn producers(&self) -> usize {
-        let workload = &self.spec.workload;
+        let workload = &self.spec.topic;
         usize::from(workload.producers / workload.tables)
     }
 

@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{ClientSpec, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, Workload};
+use super::{ClientSpec, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic};
 use crate::spec::client::Client;
 use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::CommitInterval;
@@ -12,7 +12,7 @@ use crate::spec::options::CommitInterval;
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub(super) struct StoredSpec {
     #[serde(flatten)]
-    workload: Workload,
+    topic: Topic,
     #[serde(flatten)]
     timing: Timing,
     /// The client that writes and reads the tables. Older results lack it, and mean `s3mq`. It is
@@ -38,7 +38,7 @@ impl From<RunSpec> for StoredSpec {
                 ..QueueSpec::default()
             },
             kafka: None,
-            workload: spec.workload,
+            topic: spec.topic,
             timing: spec.timing,
         };
         match spec.target {
@@ -76,7 +76,7 @@ impl From<StoredSpec> for RunSpec {
             ),
         };
         Self {
-            workload: stored.workload,
+            topic: stored.topic,
             timing: stored.timing,
             target,
         }

@@ -32,7 +32,7 @@ impl Transport for Memory {
     }
 
     async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
-        let names: Vec<_> = (1..=spec.workload.tables)
+        let names: Vec<_> = (1..=spec.topic.tables)
             .map(|table| format!("{rate}/{table}"))
             .collect();
         let mut topics = self.topics.lock().unwrap();

@@ -193,7 +193,7 @@ impl ConsumerArgs {
     /// Makes the settings from flags that were checked.
     fn resolve(self, target: Target, anchor: Anchor) -> ConsumerSettings {
         let mut spec = RunSpec::on(target);
-        spec.workload.producers = self.producers;
+        spec.topic.producers = self.producers;
         spec.timing.warmup_seconds = self.warmup_seconds;
         spec.timing.timeline_interval = self.timeline.interval_seconds;
         spec.timing.percentiles = self.percentiles.percentiles.clone();

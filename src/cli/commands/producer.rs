@@ -249,7 +249,7 @@ impl ProducerArgs {
         rows: Option<RowTable>,
     ) -> Result<ProducerSettings, Failure> {
         let mut spec = RunSpec::on(target);
-        spec.workload = self.keying.workload(&self.arrival, &self.message);
+        spec.topic = self.keying.topic(&self.arrival, &self.message);
         spec.timing.timeline_interval = self.timeline.interval_seconds;
         let key_field = self.keying.key.as_deref();
         let records = self.payload_file.read(key_field).map_err(Failure::usage)?;

@@ -143,7 +143,7 @@ fn bench_command(
     )];
     if best.spec.has_group_commit() {
         words.push("--group-commit".to_owned());
-    } else if spec.workload.producers > spec.workload.tables {
+    } else if spec.topic.producers > spec.topic.tables {
         words.push("--group-commit=false".to_owned());
     }
     if let Some(needed) = duration::needed_duration(objective, &[rate], spec)

@@ -77,7 +77,7 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
         info.spec.idle_pause(),
     );
 
-    let consumers = info.spec.workload.consumers;
+    let consumers = info.spec.topic.consumers;
     if let Some(subscription) = info.spec.subscribed().first() {
         let requests = subscription.options.requests_a_second(consumers);
         cost = cost.with_subscription(prices, requests.map(|count| count / f64::from(consumers)));

@@ -169,8 +169,8 @@ impl PricedTraffic {
     pub(crate) fn of_run(deployment: &Deployment, step: &StepReport) -> Self {
         let mut paced = deployment.paced_like(step);
         let traffic = Traffic::billed(step, deployment);
-        if let Some(topic) = deployment.topic.counted_in(step) {
-            paced.topic = topic.in_files_of(&traffic);
+        if let Some(messages) = deployment.messages.counted_in(step) {
+            paced.messages = messages.in_files_of(&traffic);
         }
         Self {
             deployment: paced,
@@ -186,7 +186,7 @@ impl PricedTraffic {
         let bill = TrafficSource::Planned.bill(deployment, least);
         Self {
             deployment: Deployment {
-                topic: deployment.topic.in_files_of(&least),
+                messages: deployment.messages.in_files_of(&least),
                 ..deployment.clone()
             },
             rate,

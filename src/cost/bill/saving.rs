@@ -154,7 +154,7 @@ impl Deployment {
         // Express charges more for bytes, so messages that compress too well would flatter it.
         let is_on_s3_standard =
             self.is_on_priced_store && self.priced_store == Some(StoreKind::Aws);
-        if is_on_s3_standard && self.topic.obstacle().is_none() {
+        if is_on_s3_standard && self.messages.obstacle().is_none() {
             changes.push(Change::Express);
         }
         changes.into_iter()

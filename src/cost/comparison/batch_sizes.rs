@@ -85,7 +85,7 @@ pub(crate) fn batches_of_client(
 pub(crate) fn batches_of_sent_part(info: &RunInfo, path: &Path, sent: u64) -> Option<KafkaBatches> {
     let kafka = info.spec.kafka()?;
     let whole = info.compression.kafka_batches.as_ref()?;
-    let file = info.spec.workload.payload_file.as_ref()?;
+    let file = info.spec.topic.payload_file.as_ref()?;
     if sent == 0 || sent >= file.records as u64 {
         return None;
     }
@@ -102,7 +102,7 @@ fn sample(
     codec: DataCompression,
     headers: Headers,
 ) -> Option<Vec<BatchSample>> {
-    if codec == DataCompression::None || info.spec.workload.message.compression_ratio.is_some() {
+    if codec == DataCompression::None || info.spec.topic.message.compression_ratio.is_some() {
         return None;
     }
     let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
@@ -118,7 +118,7 @@ fn sample(
     for messages in shorter.chain([full_length]) {
         let sampling = Sampling {
             messages,
-            producers: info.spec.workload.producers,
+            producers: info.spec.topic.producers,
             overhead_bytes: BATCH_HEADER_BYTES + REQUEST_BYTES,
             max_batches: MAX_SAMPLED_BATCHES,
         };
@@ -140,12 +140,8 @@ pub(super) fn full_batch_messages(raw_bytes: f64) -> u64 {
 
 /// Generates this many messages, as a producer without a payload file would.
 fn generated(info: &RunInfo, count: u64) -> Records {
-    let message = &info.spec.workload.message;
-    let mut payload = Payload::new(
-        message.message_size,
-        message.payload,
-        info.spec.workload.seed,
-    );
+    let message = &info.spec.topic.message;
+    let mut payload = Payload::new(message.message_size, message.payload, info.spec.topic.seed);
     let mut messages = Vec::new();
     for number in 0..count as i64 {
         let mut bytes = Vec::new();

@@ -6,7 +6,7 @@
 use super::batch_sizes::{BATCH_HEADER_BYTES, REQUEST_BYTES, full_batch_messages};
 use super::cluster::ClusterName;
 use crate::base::units::Rate;
-use crate::cost::Topic;
+use crate::cost::Messages;
 use crate::results::result::StepReport;
 use crate::spec::info::RunInfo;
 use crate::spec::kafka::{BatchSample, KafkaBatches, default_partitions};
@@ -42,8 +42,8 @@ impl Batching {
         let store_interval = sampled.as_ref().and_then(|batches| batches.store_interval);
         Self {
             sampled,
-            arrival: info.spec.workload.arrival,
-            producers: info.spec.workload.producers.into(),
+            arrival: info.spec.topic.arrival,
+            producers: info.spec.topic.producers.into(),
             open_partitions: open_partitions(info, partitions(info) as f64),
             linger_seconds: linger_ms(info).unwrap_or(DEFAULT_LINGER_MS) / 1e3,
             store_interval: store_interval.unwrap_or(info.spec.commit_interval()),
@@ -73,20 +73,25 @@ impl Batching {
     }
 
     /// The factor by which compression shrinks a cluster's log; `None` if no batches were sampled.
-    pub(super) fn ratio(&self, topic: &Topic, cluster: ClusterName, rate: Rate) -> Option<f64> {
+    pub(super) fn ratio(
+        &self,
+        messages: &Messages,
+        cluster: ClusterName,
+        rate: Rate,
+    ) -> Option<f64> {
         self.sampled.as_ref()?;
         let plain = Self {
             sampled: None,
             ..*self
         };
-        let plain_bytes = plain.log_bytes(&topic.with_ratio(1.0), cluster, rate);
-        Some(plain_bytes / self.log_bytes(topic, cluster, rate))
+        let plain_bytes = plain.log_bytes(&messages.with_ratio(1.0), cluster, rate);
+        Some(plain_bytes / self.log_bytes(messages, cluster, rate))
     }
 
     /// The bytes that a message takes in the log of a cluster's broker.
-    pub(super) fn log_bytes(&self, topic: &Topic, cluster: ClusterName, rate: Rate) -> f64 {
+    pub(super) fn log_bytes(&self, messages: &Messages, cluster: ClusterName, rate: Rate) -> f64 {
         let lingers = self.lingers(cluster).into_iter();
-        let sizes = lingers.map(|linger| self.log_bytes_with(topic, rate, linger));
+        let sizes = lingers.map(|linger| self.log_bytes_with(messages, rate, linger));
         sizes.fold(f64::INFINITY, f64::min)
     }
 
@@ -114,18 +119,18 @@ impl Batching {
         lingers
     }
 
-    fn log_bytes_with(&self, topic: &Topic, rate: Rate, linger: Linger) -> f64 {
+    fn log_bytes_with(&self, messages: &Messages, rate: Rate, linger: Linger) -> f64 {
         let unlimited = self.batch_messages(rate, linger.seconds);
-        let messages = unlimited.min(full_batch_messages(topic.raw_bytes()) as f64);
-        let span_ms = 1e3 * linger.seconds * (messages - 1.0) / unlimited;
-        let header = BATCH_HEADER_BYTES as f64 / messages;
-        let plain = record_bytes(topic, messages, span_ms) + header;
+        let length = unlimited.min(full_batch_messages(messages.raw_bytes()) as f64);
+        let span_ms = 1e3 * linger.seconds * (length - 1.0) / unlimited;
+        let header = BATCH_HEADER_BYTES as f64 / length;
+        let plain = record_bytes(messages, length, span_ms) + header;
 
-        match self.sent_bytes(rate, linger).or(topic.counted_bytes()) {
+        match self.sent_bytes(rate, linger).or(messages.counted_bytes()) {
             // A broker doesn't store the request around a batch. The client sends a batch
             // uncompressed if the codec doesn't shrink it.
-            Some(sent) => (sent - REQUEST_BYTES as f64 / messages).clamp(header, plain),
-            None => plain / topic.ratio(),
+            Some(sent) => (sent - REQUEST_BYTES as f64 / length).clamp(header, plain),
+            None => plain / messages.ratio(),
         }
     }
 
@@ -158,14 +163,14 @@ struct Linger {
     correction: f64,
 }
 
-/// The mean size of an uncompressed record, in a batch of this many `messages` whose timestamps
+/// The mean size of an uncompressed record, in a batch of this `length` whose timestamps
 /// span `span_ms`.
-fn record_bytes(topic: &Topic, messages: f64, span_ms: f64) -> f64 {
+fn record_bytes(messages: &Messages, length: f64, span_ms: f64) -> f64 {
     const ATTRIBUTES: f64 = 1.0;
     const HEADER_COUNT: f64 = 1.0;
-    let deltas = mean_varint_bytes(span_ms) + mean_varint_bytes(messages);
-    let lengths = varint_bytes(topic.key_bytes) + varint_bytes(topic.message_bytes);
-    let body = ATTRIBUTES + deltas + lengths + topic.raw_bytes() + HEADER_COUNT;
+    let deltas = mean_varint_bytes(span_ms) + mean_varint_bytes(length);
+    let lengths = varint_bytes(messages.key_bytes) + varint_bytes(messages.message_bytes);
+    let body = ATTRIBUTES + deltas + lengths + messages.raw_bytes() + HEADER_COUNT;
     varint_bytes(body) + body
 }
 
@@ -224,8 +229,8 @@ fn open_partitions(info: &RunInfo, partitions: f64) -> f64 {
         return 1.0;
     };
     let mut keys = f64::from(profile.count());
-    if info.spec.workload.partition_by == PartitionBy::Key {
-        keys /= f64::from(info.spec.workload.producers);
+    if info.spec.topic.partition_by == PartitionBy::Key {
+        keys /= f64::from(info.spec.topic.producers);
     }
     let chance_of_no_key = (1.0 - 1.0 / partitions).powf(keys);
     (partitions * (1.0 - chance_of_no_key)).max(1.0)

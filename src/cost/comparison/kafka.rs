@@ -7,7 +7,7 @@ use super::cluster::{ClusterCost, ClusterName, ClusterSetup, Demand};
 use crate::base::amounts::dollars;
 use crate::base::units::{Rate, Seconds};
 use crate::cost::time::{DAY_SECONDS, MONTH_SECONDS};
-use crate::cost::{BillRange, Topic};
+use crate::cost::{BillRange, Messages};
 use crate::results::result::StepReport;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
@@ -15,7 +15,7 @@ use crate::spec::prices::KafkaPrices;
 
 #[derive(Clone, Debug)]
 pub(crate) struct KafkaSide {
-    pub(crate) topic: Topic,
+    pub(crate) messages: Messages,
     pub(crate) batching: Batching,
     /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
     pub(crate) retention_seconds: Option<f64>,
@@ -52,7 +52,7 @@ impl KafkaSide {
             ClusterName::Default
         };
         Self {
-            topic: Topic::new(info),
+            messages: Messages::new(info),
             batching: Batching::new(info),
             retention_seconds,
             cluster: ClusterSetup { name, prices },
@@ -63,8 +63,8 @@ impl KafkaSide {
     /// This side with the compression that a run has counted; `None` if it can't be priced.
     pub(crate) fn counted_in(&self, step: &StepReport) -> Option<Self> {
         let mut side = self.clone();
-        match self.topic.counted_in(step) {
-            Some(topic) => side.topic = topic,
+        match self.messages.counted_in(step) {
+            Some(messages) => side.messages = messages,
             None if self.given_usd.is_some() => {}
             None => return None,
         }
@@ -81,11 +81,11 @@ impl KafkaSide {
         self.batching.store_interval = commit_interval;
     }
 
-    /// The topic as it compresses in the batches of a cluster, at `rate`.
-    pub(crate) fn topic_on(&self, cluster: ClusterName, rate: Rate) -> Topic {
-        match self.batching.ratio(&self.topic, cluster, rate) {
-            Some(ratio) => self.topic.with_ratio(ratio),
-            None => self.topic.clone(),
+    /// The messages as they compress in the batches of a cluster, at `rate`.
+    pub(crate) fn messages_on(&self, cluster: ClusterName, rate: Rate) -> Messages {
+        match self.batching.ratio(&self.messages, cluster, rate) {
+            Some(ratio) => self.messages.with_ratio(ratio),
+            None => self.messages.clone(),
         }
     }
 
@@ -102,8 +102,8 @@ impl KafkaSide {
     fn demand(&self, cluster: ClusterName, rate: Rate) -> Demand {
         Demand {
             bytes_per_second: rate.per_second()
-                * self.batching.log_bytes(&self.topic, cluster, rate),
-            groups: self.topic.groups,
+                * self.batching.log_bytes(&self.messages, cluster, rate),
+            groups: self.messages.groups,
             retention_seconds: self.retention_seconds.unwrap_or(MONTH_SECONDS),
         }
     }

@@ -71,11 +71,11 @@ impl CostComparison {
         if deployment.price_origin() == PriceOrigin::OutsideAws && !self.kafka.is_described() {
             return Some(Obstacle::OutsideAws);
         }
-        if let Some(obstacle) = deployment.topic.obstacle() {
+        if let Some(obstacle) = deployment.messages.obstacle() {
             return Some(obstacle);
         }
         if self.kafka.given_usd.is_none()
-            && let Some(obstacle) = self.kafka.topic.obstacle()
+            && let Some(obstacle) = self.kafka.messages.obstacle()
         {
             return Some(obstacle);
         }

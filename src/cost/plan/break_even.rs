@@ -55,7 +55,7 @@ impl BreakEven {
         let mut bytes_per_second = MIN_BYTES_PER_SECOND;
         while bytes_per_second < MAX_BYTES_PER_SECOND {
             bytes_per_second *= STEP;
-            let messages = significant(bytes_per_second / kafka.topic.raw_bytes(), 3);
+            let messages = significant(bytes_per_second / kafka.messages.raw_bytes(), 3);
             let Ok(rate) = Rate::try_from(messages) else {
                 continue;
             };

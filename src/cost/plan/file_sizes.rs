@@ -105,11 +105,7 @@ impl<'a> FileSizes<'a> {
     /// The size of a file with this many generated messages.
     fn generated_bytes(&self, rate: Rate, messages: u64) -> Result<u64, PlanError> {
         let info = self.info;
-        let mut payload = info
-            .spec
-            .workload
-            .message
-            .generator(info.spec.workload.seed);
+        let mut payload = info.spec.topic.message.generator(info.spec.topic.seed);
         let mut file = SampleFile::new(info, None, rate, messages as usize);
         for _ in 0..messages {
             file.push_generated(&mut payload);
@@ -126,7 +122,7 @@ impl<'a> FileSizes<'a> {
     ) -> Result<f64, PlanError> {
         let sampling = Sampling {
             messages,
-            producers: self.info.spec.workload.producers,
+            producers: self.info.spec.topic.producers,
             overhead_bytes: footer_bytes(self.info.spec.rows()),
             max_batches: MAX_SAMPLED_FILES,
         };
@@ -168,7 +164,7 @@ impl<'a> SampleFile<'a> {
     /// Hands the next message over, and returns its due time.
     fn hand_over(&mut self) -> i64 {
         let spec = &self.info.spec;
-        let number = self.batch.len() as u64 * u64::from(spec.workload.producers);
+        let number = self.batch.len() as u64 * u64::from(spec.topic.producers);
         let due_us = SAMPLE_START_US + self.rate.due_us(number);
 
         // With group commit, the data file itself contains the times at which its messages were

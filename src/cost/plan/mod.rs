@@ -197,7 +197,7 @@ impl Plan {
     pub(crate) fn preload_usd(&self) -> f64 {
         let spec = &self.info.spec;
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
-        let puts = 2 * spec.preload_versions() * u64::from(spec.workload.tables);
+        let puts = 2 * spec.preload_versions() * u64::from(spec.topic.tables);
         puts as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 

@@ -15,7 +15,7 @@ const MANY_PASSES: u64 = 100;
 /// How many times larger the data files of a run would be with all records of the payload file at
 /// `path`. Both sizes are sampled, so compression counts, and the sampling's own error cancels out.
 pub(crate) fn whole_file_factor(info: &RunInfo, step: &StepReport, path: &Path) -> Option<f64> {
-    let file = info.spec.workload.payload_file.as_ref()?;
+    let file = info.spec.topic.payload_file.as_ref()?;
     let producer = &step.producer;
     if !step.has_store() || producer.files == 0 {
         return None;

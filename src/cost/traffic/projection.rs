@@ -58,7 +58,7 @@ impl Traffic {
         let deployment = deployment.paced_like(step);
         let mut as_run = deployment.clone();
         if file_factor != 1.0 {
-            let fitting = as_run.messages_per_full_file / as_run.topic.size_factor_in(step);
+            let fitting = as_run.messages_per_full_file / as_run.messages.size_factor_in(step);
             as_run.messages_per_full_file = fitting.max(1.0);
         }
         let billed = Scenario {

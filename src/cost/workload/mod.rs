@@ -1,6 +1,6 @@
 //! The settings that a cost depends on.
 
-pub(super) mod topic;
+pub(super) mod messages;
 pub(super) mod writes;
 
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use s3mq_queue::SubscriptionType;
 use s3mq_queue::command::SubscriptionOptions;
 
-use self::topic::Topic;
+use self::messages::Messages;
 use crate::base::units::{Rate, Seconds};
 use crate::cost::time::HOURS_A_MONTH;
 use crate::results::cost::Load;
@@ -47,7 +47,7 @@ pub(crate) enum PriceOrigin {
 #[derive(Clone, Debug)]
 pub(crate) struct Deployment {
     pub(crate) client: Client,
-    pub(crate) topic: Topic,
+    pub(crate) messages: Messages,
     pub(crate) arrival: Arrival,
     /// The keys by which messages are partitioned; `None` if the producers take turns.
     pub(super) partition_keys: Option<KeyProfile>,
@@ -99,24 +99,24 @@ impl Deployment {
         let subscribed = spec.subscribed().pop();
         let subscription = subscribed.map(|subscribed| Subscription {
             settings: subscribed.options,
-            consumers_per_table: spec.workload.consumers,
+            consumers_per_table: spec.topic.consumers,
         });
-        let topic = Topic::new(info);
-        let partition_keys = match spec.workload.partition_by {
+        let messages = Messages::new(info);
+        let partition_keys = match spec.topic.partition_by {
             PartitionBy::Key => info.key_profile(),
             PartitionBy::RoundRobin => None,
         };
 
         Self {
             client: spec.client().unwrap_or_default(),
-            arrival: spec.workload.arrival,
-            shares: producer_shares(partition_keys.as_ref(), spec.workload.producers),
+            arrival: spec.topic.arrival,
+            shares: producer_shares(partition_keys.as_ref(), spec.topic.producers),
             partition_keys,
             messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
             rows: spec.rows().cloned(),
-            records: spec.workload.payload_file.as_ref().map(|file| file.records),
-            producers: spec.workload.producers,
-            tables: spec.workload.tables,
+            records: spec.topic.payload_file.as_ref().map(|file| file.records),
+            producers: spec.topic.producers,
+            tables: spec.topic.tables,
             has_group_commit: spec.has_group_commit(),
             commit_seconds: spec.commit_interval().as_duration().as_secs_f64(),
             has_auto_interval: spec.commit_interval() == CommitInterval::Auto,
@@ -135,12 +135,12 @@ impl Deployment {
             is_billed: is_billed(info),
             is_on_test_server: info.environment.store_traits.kind == StoreKind::Embedded
                 && modelled_store(info).is_none(),
-            zstd_share: if topic.is_compressed() {
+            zstd_share: if messages.is_compressed() {
                 None
             } else {
                 info.compression.zstd_share
             },
-            topic,
+            messages,
         }
     }
 
@@ -223,7 +223,7 @@ impl Deployment {
 
     /// How many consumers follow the log of one table. A standby doesn't follow it.
     pub(crate) fn followers(&self) -> f64 {
-        let groups = f64::from(self.topic.groups);
+        let groups = f64::from(self.messages.groups);
         if let Some(subscription) = &self.subscription
             && subscription.settings.subscription_type.has_members()
         {
@@ -245,7 +245,7 @@ impl Deployment {
         {
             return self.followers();
         }
-        f64::from(self.topic.groups)
+        f64::from(self.messages.groups)
     }
 
     /// The GETs a second with which all consumers together poll idle tables.
@@ -266,7 +266,7 @@ impl Deployment {
             lists,
             ..Load::default()
         };
-        let subscriptions = f64::from(self.topic.groups) * f64::from(self.tables);
+        let subscriptions = f64::from(self.messages.groups) * f64::from(self.tables);
         load * subscriptions
     }
 

@@ -134,12 +134,12 @@ impl Deployment {
     /// Producers that take turns may each get only a share of the records. A codec finds the
     /// repetitions in a short share, although the whole file is long enough.
     fn repeated_share(&self, records: usize, messages_per_file: u64) -> Option<String> {
-        let is_file_long_enough = self.topic.compression_warning.is_none();
-        if !self.topic.is_compressed() || !is_file_long_enough || !self.takes_turns() {
+        let is_file_long_enough = self.messages.compression_warning.is_none();
+        if !self.messages.is_compressed() || !is_file_long_enough || !self.takes_turns() {
             return None;
         }
         let share = records_per_producer(records as u64, self.producers);
-        let share_bytes = share as f64 * self.topic.raw_bytes();
+        let share_bytes = share as f64 * self.messages.raw_bytes();
         if messages_per_file <= share || share_bytes >= COMPRESSION_WINDOW_BYTES {
             return None;
         }

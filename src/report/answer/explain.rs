@@ -215,7 +215,7 @@ impl<'a> Focus<'a> {
         // advice in that case is how to save money. It wouldn't help if files are full earlier,
         // or if producers race for the same versions, since they would then race more often.
         let spec = &self.sweep.info().spec;
-        let has_races = spec.workload.producers > spec.workload.tables && !spec.has_group_commit();
+        let has_races = spec.topic.producers > spec.topic.tables && !spec.has_group_commit();
         let may_shorten = !meets_objective
             && !has_races
             && self.sweep.info().full_file_ms(run.rate()).is_none()

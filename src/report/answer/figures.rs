@@ -241,8 +241,8 @@ impl KeyFigure {
 
         let mut figures = Vec::new();
         for cost in side.cost(rate).estimates() {
-            let topic = side.topic_on(cost.cluster.name, rate);
-            let storage = storage_in_words(&topic, side.retention_seconds);
+            let messages = side.messages_on(cost.cluster.name, rate);
+            let storage = storage_in_words(&messages, side.retention_seconds);
             let value = format!("{} + machines", dollars(cost.usd_per_month));
             let note = format!("estimated{average}, {storage}; {}", clusters::parts(cost));
             figures.push(Self::new(

@@ -98,7 +98,7 @@ fn workload(sweeps: &[Sweep]) -> String {
 }
 
 pub(super) fn roles_in_words(info: &RunInfo) -> String {
-    let producers = counted(info.spec.workload.producers.into(), "producer");
+    let producers = counted(info.spec.topic.producers.into(), "producer");
     let consumers = counted(info.spec.all_consumers().into(), "consumer");
     format!("{producers}, {consumers}")
 }

@@ -333,7 +333,7 @@ impl<'a> Columns<'a> {
             varied_names,
             shows_throughput: runs
                 .iter()
-                .any(|(sweep, _)| sweep.info().spec.workload.message.bytes() != STAMP_BYTES),
+                .any(|(sweep, _)| sweep.info().spec.topic.message.bytes() != STAMP_BYTES),
             common_prices,
             has_several_rates: rates.len() > 1,
             shows_dollars: runs.iter().any(|(sweep, _)| sweep.first().shows_dollars),

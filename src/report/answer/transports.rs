@@ -43,10 +43,10 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Sweep) {
     let store = on_store.sweep;
     let store_name = on_store.shown.name();
 
-    if store.first().deployment.topic.is_compressed()
-        != kafka.first().deployment.topic.is_compressed()
+    if store.first().deployment.messages.is_compressed()
+        != kafka.first().deployment.messages.is_compressed()
     {
-        let name = if store.first().deployment.topic.is_compressed() {
+        let name = if store.first().deployment.messages.is_compressed() {
             store_name
         } else {
             "Kafka"

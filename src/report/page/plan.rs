@@ -56,7 +56,7 @@ impl<'a> PlanChart<'a> {
             let other_costs = &other.rate.costs;
             other.is_viable == featured.is_viable
                 && other_costs.is_fair() == costs.is_fair()
-                && other_costs.kafka.topic.raw_bytes() == costs.kafka.topic.raw_bytes()
+                && other_costs.kafka.messages.raw_bytes() == costs.kafka.messages.raw_bytes()
                 && other_costs.kafka_cost() == costs.kafka_cost()
         });
         variants.truncate(COLOURS - 1);

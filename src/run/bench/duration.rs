@@ -46,7 +46,7 @@ fn check_each_producer_sends(
     rates: &[Rate],
     spec: &RunSpec,
 ) -> Result<(), Failure> {
-    let producers = u64::from(spec.workload.producers);
+    let producers = u64::from(spec.topic.producers);
     let seconds = spec.timing.duration;
     for rate in rates {
         if rate.messages_in(seconds) < producers {
@@ -103,7 +103,7 @@ pub(crate) fn needed_duration(
 
     // Each producer has to send at least one message.
     for rate in rates {
-        seconds = seconds.max(f64::from(spec.workload.producers) / rate.per_second());
+        seconds = seconds.max(f64::from(spec.topic.producers) / rate.per_second());
     }
 
     let unit = if seconds > 120.0 { 60.0 } else { 10.0 };

@@ -230,7 +230,7 @@ impl Roles {
 
     /// Collects how late the commits arrived, in one series per table and consumer group.
     pub(super) fn lateness(&self, spec: &RunSpec) -> Vec<Lateness> {
-        let pacing = spec.workload.arrival.pacing();
+        let pacing = spec.topic.arrival.pacing();
         let mut by_assignment = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = by_assignment

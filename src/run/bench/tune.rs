@@ -70,7 +70,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
 fn allows_longer_run(config: &Config, max_duration: Seconds) -> bool {
     let has_objective = !config.info.goals.objective.is_empty();
     let spec = &config.info.spec;
-    has_objective && max_duration > spec.timing.duration && spec.workload.consumer_pause.is_none()
+    has_objective && max_duration > spec.timing.duration && spec.topic.consumer_pause.is_none()
 }
 
 /// The runs to try for all `intervals`. An interval that is given twice is tried once.
@@ -113,7 +113,7 @@ fn configs_for_interval(
     let spec = &as_given.info.spec;
     timing.group_commit = Some(!spec.has_group_commit());
     if spec.has_group_commit() {
-        if spec.workload.producers > spec.workload.tables {
+        if spec.topic.producers > spec.topic.tables {
             let ungrouped = session.config().retimed(timing)?;
             configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
         }

@@ -115,7 +115,7 @@ impl Process {
         if !self.quiet
             && let Some(warning) = settings
                 .spec
-                .workload
+                .topic
                 .message
                 .repetition_warning(settings.spec.producer_args(), records)
         {

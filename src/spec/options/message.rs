@@ -258,7 +258,7 @@ mod tests {
             ("--data-compression lz4", false),
         ] {
             let spec = info_of(flags).spec;
-            let message = &spec.workload.message;
+            let message = &spec.topic.message;
             let warning = message.repetition_warning(spec.producer_args(), None);
             assert_eq!(warning.is_some(), is_warned, "{flags}");
         }

@@ -5,7 +5,7 @@ use clap::Args;
 use super::{MessageArgs, parse_retention};
 use crate::base::exit::Failure;
 use crate::base::units::{Seconds, count};
-use crate::spec::Workload;
+use crate::spec::Topic;
 use crate::spec::workload::{Arrival, KeyDistribution, PartitionBy};
 
 /// How many producers, consumers and tables each rate has.
@@ -68,8 +68,8 @@ pub(crate) struct KeyArgs {
 
 impl KeyArgs {
     /// The workload of one producer with these keys.
-    pub(crate) fn workload(&self, arrival: &ArrivalArgs, message: &MessageArgs) -> Workload {
-        Workload {
+    pub(crate) fn topic(&self, arrival: &ArrivalArgs, message: &MessageArgs) -> Topic {
+        Topic {
             arrival: arrival.arrival,
             seed: arrival.seed,
             key_count: self.keys,
@@ -77,7 +77,7 @@ impl KeyArgs {
             key_distribution: self.key_distribution,
             partition_by: self.partition_by,
             message: message.clone(),
-            ..Workload::default()
+            ..Topic::default()
         }
     }
 

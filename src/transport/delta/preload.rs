@@ -38,8 +38,8 @@ impl Preload {
             columns.push(OptionalColumn::Key);
         }
         columns.extend(role.payload_file().column());
-        let producers = NonZeroU16::new(spec.workload.producers / spec.workload.tables)
-            .unwrap_or(NonZeroU16::MIN);
+        let producers =
+            NonZeroU16::new(spec.topic.producers / spec.topic.tables).unwrap_or(NonZeroU16::MIN);
         Self {
             writers: Writers {
                 producers,

@@ -68,7 +68,7 @@ impl Tables {
 
 /// The directories of a rate's tables, relative to the prefix.
 fn directories(spec: &RunSpec, rate: Rate) -> Vec<String> {
-    match spec.workload.tables {
+    match spec.topic.tables {
         1 => vec![rate.to_string()],
         tables => (1..=tables)
             .map(|table| format!("{rate}/{table}"))

@@ -107,7 +107,7 @@ impl Cluster {
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         let spec = &info.spec;
         let members = if spec.has_subscription() {
-            spec.workload.consumers
+            spec.topic.consumers
         } else {
             0
         };
@@ -121,13 +121,13 @@ impl Cluster {
         if let Some(setting) = &topics.compression {
             let records = info
                 .spec
-                .workload
+                .topic
                 .payload_file
                 .as_ref()
                 .map(PayloadFile::stats);
             if let Some(warning) = info
                 .spec
-                .workload
+                .topic
                 .message
                 .compression_warning(setting, records)
             {
@@ -191,7 +191,7 @@ impl Topic for KafkaTopic {
             && let Some(setting) = self.settings.compression(&configuration)
             && let Some(warning) = producer
                 .spec
-                .workload
+                .topic
                 .message
                 .compression_warning(&setting, None)
         {

@@ -278,7 +278,7 @@ impl Topics {
 #[async_trait]
 impl Transport for Topics {
     async fn check(&self, spec: &RunSpec, _: &[Rate]) -> Result<(), Failure> {
-        if self.existing_topic.is_some() && spec.workload.tables > 1 {
+        if self.existing_topic.is_some() && spec.topic.tables > 1 {
             return Err(Failure::usage(
                 "--tables needs a topic for each table; leave out either --tables or --kafka-topic",
             ));
@@ -297,7 +297,7 @@ impl Transport for Topics {
             ));
         }
         let stream = TrialStream::OneMessage {
-            bytes: info.spec.workload.message.bytes(),
+            bytes: info.spec.topic.message.bytes(),
         };
         let trial = self.write_and_read(&consumers, stream).await;
 
@@ -315,7 +315,7 @@ impl Transport for Topics {
 
     async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
         let mut names = Vec::new();
-        for _ in 0..spec.workload.tables {
+        for _ in 0..spec.topic.tables {
             names.push(self.ensure_topic().await?.to_string());
         }
         let addresses = std::mem::take(&mut *lock(&self.unused));

@@ -74,7 +74,7 @@ fn refuse_unsupported(info: &RunInfo, args: &SetupArgs) -> Result<(), Failure> {
         ));
     }
     let has_standbys = args.transport.has_delta() && args.run.subscription.has_standbys();
-    if info.spec.workload.consumers > 1 && has_standbys {
+    if info.spec.topic.consumers > 1 && has_standbys {
         return Err(Failure::usage(
             "a consumer group of Kafka shares the messages; give --subscription-type shared or \
              key_shared",

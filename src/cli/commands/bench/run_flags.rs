@@ -15,7 +15,7 @@ use crate::spec::options::{
     repeatable_subscription,
 };
 use crate::spec::{
-    GivenTiming, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, TransportKind, Workload,
+    GivenTiming, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic, TransportKind,
 };
 
 #[derive(Clone, Debug, Args)]
@@ -107,12 +107,12 @@ impl SetupArgs {
     pub(crate) fn unchecked_spec(&self, transport: TransportKind) -> RunSpec {
         let run = &self.run;
         let mut spec = RunSpec {
-            workload: Workload {
+            topic: Topic {
                 producers: run.processes.producers,
                 consumers: run.processes.consumers,
                 tables: run.processes.tables,
                 consumer_pause: run.consumer_pause,
-                ..run.keys.workload(&run.arrival, &self.message)
+                ..run.keys.topic(&run.arrival, &self.message)
             },
             timing: Timing {
                 duration: run.length.seconds(),
@@ -133,7 +133,7 @@ impl SetupArgs {
         // A client without subscriptions gets one plain consumer for each.
         let subscriptions = run.subscription.names().len();
         if subscriptions > 0 && !spec.has_subscription() {
-            spec.workload.consumers = u16::try_from(subscriptions).unwrap_or(u16::MAX);
+            spec.topic.consumers = u16::try_from(subscriptions).unwrap_or(u16::MAX);
         }
         spec
     }

@@ -119,7 +119,7 @@ impl VariantSetup {
     /// The user's own messages, if there are any.
     pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
         match (
-            &self.config.info.spec.workload.payload_file,
+            &self.config.info.spec.topic.payload_file,
             &self.payload_source,
         ) {
             (Some(payload), Some(source)) => {

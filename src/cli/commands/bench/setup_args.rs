@@ -179,8 +179,8 @@ impl SetupArgs {
             zstd_share,
             records,
         } = self.read_payload_file(table.as_ref(), inputs)?;
-        spec.workload.message = self.message.clone();
-        spec.workload.payload_file = payload_file;
+        spec.topic.message = self.message.clone();
+        spec.topic.payload_file = payload_file;
         if let Some(queue) = spec.queue_mut() {
             queue.rows = rows;
         }

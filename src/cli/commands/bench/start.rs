@@ -306,7 +306,7 @@ const MIN_FILES_PER_PROCESS: u64 = 32;
 
 /// Fails if this process may not open enough files for the producers and consumers of `run`.
 fn check_open_file_limit(spec: &RunSpec) -> Result<(), Failure> {
-    let needed = MIN_FILES_PER_PROCESS * u64::from(spec.workload.producers + spec.all_consumers());
+    let needed = MIN_FILES_PER_PROCESS * u64::from(spec.topic.producers + spec.all_consumers());
     match getrlimit(Resource::Nofile).current {
         Some(files) if files < needed => Err(Failure::runtime(format!(
             "this process may have {files} files open, and this bench needs {needed}; raise the \

@@ -1,14 +1,14 @@
 //! Says what an amount of dollars is for: the billed rate, the compression and the retention.
 
 use crate::base::units::Rate;
-use crate::cost::{ClusterName, KafkaSide, PricedTraffic, Topic, retention_in_words};
+use crate::cost::{ClusterName, KafkaSide, Messages, PricedTraffic, retention_in_words};
 use crate::judge::run::Run;
 use crate::results::result::Outcome;
 use crate::spec::variant::distinct;
 
 /// `compressed 4 to 1, kept for 7 d`.
-pub(crate) fn storage_in_words(topic: &Topic, retention_seconds: Option<f64>) -> String {
-    let compression = topic.compression_in_words();
+pub(crate) fn storage_in_words(messages: &Messages, retention_seconds: Option<f64>) -> String {
+    let compression = messages.compression_in_words();
     format!(
         "{compression}, kept {}",
         retention_in_words(retention_seconds)
@@ -19,9 +19,9 @@ pub(crate) fn storage_in_words(topic: &Topic, retention_seconds: Option<f64>) ->
 /// its batches compress better.
 pub(crate) fn storage_on_kafka(side: &KafkaSide, rate: Rate) -> String {
     let mut compression = side
-        .topic_on(side.cluster.name, rate)
+        .messages_on(side.cluster.name, rate)
         .compression_in_words();
-    let tuned = side.topic_on(ClusterName::Tuned, rate);
+    let tuned = side.messages_on(ClusterName::Tuned, rate);
     if !side.is_described() && tuned.compression_in_words() != compression {
         let ratio = tuned.ratio_in_words();
         compression += &format!(" ({ratio} in the tuned cluster's longer batches)");
@@ -34,12 +34,12 @@ pub(crate) fn storage_on_kafka(side: &KafkaSide, rate: Rate) -> String {
 pub(crate) fn storage_of_run(run: &Run) -> String {
     if run.measured.has_store() {
         let deployment = PricedTraffic::of_run(&run.deployment, &run.measured).deployment;
-        return storage_in_words(&deployment.topic, deployment.retention_seconds());
+        return storage_in_words(&deployment.messages, deployment.retention_seconds());
     }
     let side = &run.kafka_side;
     match side.counted_in(&run.measured) {
         Some(sent) => storage_on_kafka(&sent, run.deployment.billed_rate(run.rate())),
-        None => storage_in_words(&side.topic, side.retention_seconds),
+        None => storage_in_words(&side.messages, side.retention_seconds),
     }
 }
 

@@ -193,7 +193,7 @@ impl CostFinding {
 
         let deployment = &store.deployment;
         let on_kafka = storage_on_kafka(kafka, store.rate);
-        if on_kafka != storage_in_words(&deployment.topic, deployment.retention_seconds()) {
+        if on_kafka != storage_in_words(&deployment.messages, deployment.retention_seconds()) {
             notes.push(format!("on Kafka, messages are {on_kafka}"));
         }
         if deployment.price_origin() != PriceOrigin::Aws {
@@ -296,7 +296,7 @@ impl Findings {
             return;
         }
 
-        let mut repetition = run.deployment.topic.compression_warning.clone();
+        let mut repetition = run.deployment.messages.compression_warning.clone();
         if run.measured.has_store() {
             let paced = run.deployment.paced_like(&run.measured);
             repetition = paced.repeated_records(run.rate()).or(repetition);
@@ -352,11 +352,11 @@ impl Findings {
 /// Warns if the records that a run has sent don't stand for its whole payload file.
 fn partial_file_warning(run: &Run) -> Option<String> {
     run.deployment.records?;
-    let factor = run.deployment.topic.size_factor_in(&run.measured);
+    let factor = run.deployment.messages.size_factor_in(&run.measured);
     if (factor - 1.0).abs() <= SIZE_TOLERANCE {
         return None;
     }
-    let mean_bytes = run.deployment.topic.message_bytes;
+    let mean_bytes = run.deployment.messages.message_bytes;
     Some(format!(
         "the sent records had {} B on average, against {} B in --payload-file, so only the cost is \
          for the whole file; shuffle the file, or run longer",

@@ -135,11 +135,11 @@ fn a_run_on_kafka_is_priced_with_the_batches_of_each_cluster_at_the_average() {
         samples_with_header: with_header.map(sample).into(),
     });
     let side = KafkaSide::new(&info).counted_in(&step).unwrap();
-    let ratio = |cluster, rate| side.topic_on(cluster, rate).ratio().round();
+    let ratio = |cluster, rate| side.messages_on(cluster, rate).ratio().round();
 
     assert_eq!(ratio(ClusterName::Default, step.rate), 5.0);
     assert_eq!(ratio(ClusterName::Tuned, step.rate), 10.0);
-    let of_single_messages = side.topic_on(ClusterName::Default, "50".parse().unwrap());
+    let of_single_messages = side.messages_on(ClusterName::Default, "50".parse().unwrap());
     assert_eq!(of_single_messages.ratio_in_words(), "1.5 to 1");
 }
 

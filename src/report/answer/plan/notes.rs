@@ -186,7 +186,7 @@ impl PlanAnswer<'_> {
     /// more than the store's bill.
     fn may_compression_decide(&self) -> bool {
         let featured = self.featured();
-        let is_compressed = featured.rate.costs.kafka.topic.is_compressed();
+        let is_compressed = featured.rate.costs.kafka.messages.is_compressed();
         featured.cheaper() == Some(Cheaper::Store) && self.has_estimates() && !is_compressed
     }
 

@@ -81,7 +81,7 @@ impl<'a> PlannedRate<'a> {
     /// What the amounts are for: `1,500 messages/s, uncompressed, kept for 7 d`.
     pub(super) fn basis(self) -> String {
         let deployment = &self.rate.costs.store.deployment;
-        let storage = storage_in_words(&deployment.topic, deployment.retention_seconds());
+        let storage = storage_in_words(&deployment.messages, deployment.retention_seconds());
         format!("{}, {storage}", self.billed_rate())
     }
 

@@ -82,7 +82,7 @@ async fn idle_load(bench: &Bench) -> Load {
     let mut subscribed = spec.subscribed().remove(0);
     subscribed.options.consumer = reading;
     let subscribed = Arc::new(subscribed);
-    let queues = join_all((0..spec.workload.consumers).map(|_| connect(&config))).await;
+    let queues = join_all((0..spec.topic.consumers).map(|_| connect(&config))).await;
     for queue in queues.clone() {
         let subscribed = subscribed.clone();
         tokio::spawn(async move {

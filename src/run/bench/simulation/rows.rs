@@ -52,7 +52,7 @@ impl Orders {
 
         let Self { file, records } = self;
         let mut bench = Bench::at(rate, flags);
-        bench.info.spec.workload.payload_file = Some(PayloadFile {
+        bench.info.spec.topic.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format: PayloadFormat::Lines,
             records: records.count(),

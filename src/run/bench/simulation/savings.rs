@@ -162,7 +162,7 @@ fn compression_saves_what_is_said() {
 
     let with = |options: &str| {
         let mut bench = Bench::at(200, &format!("--seconds-to-stream 8 {options}"));
-        bench.info.spec.workload.payload_file = Some(PayloadFile {
+        bench.info.spec.topic.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format,
             records: records.count(),

@@ -160,7 +160,7 @@ impl Step<'_> {
         first_versions: &[u64],
     ) -> Result<(), BenchError> {
         let spec = &self.config.info.spec;
-        let producers: Vec<_> = (1..=spec.workload.producers)
+        let producers: Vec<_> = (1..=spec.topic.producers)
             .map(|number| self.role(Kind::Producer, number, anchor, first_versions))
             .collect();
         let consumers: Vec<_> = (1..=spec.all_consumers())
@@ -412,8 +412,8 @@ impl Step<'_> {
         let arrivals = Arrivals::new(
             self.rate,
             messages,
-            spec.workload.arrival,
-            spec.workload.seed,
+            spec.topic.arrival,
+            spec.topic.seed,
             Share::WHOLE,
         );
         arrivals.next.us

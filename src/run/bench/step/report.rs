@@ -52,7 +52,7 @@ impl Step<'_> {
         }
         if spec.ages() {
             report.aging = timeline.commits.aging(Logs {
-                tables: spec.workload.tables,
+                tables: spec.topic.tables,
                 preloaded_versions: spec.preload_versions(),
                 cycle: spec.checkpoint_interval(),
             });

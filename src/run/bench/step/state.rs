@@ -41,7 +41,7 @@ impl StepState {
             spec.timing.timeline_interval.as_duration(),
             spec.timing.percentiles.clone(),
             (1..=spec.all_consumers()).map(|number| spec.assignment_of(number)),
-            Sections::new(commit_spacing, spec.workload.arrival.pacing()),
+            Sections::new(commit_spacing, spec.topic.arrival.pacing()),
         );
         Self {
             roles: Roles::default(),

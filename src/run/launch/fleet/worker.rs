@@ -260,7 +260,7 @@ impl Session<'_> {
         let paths = Paths {
             payload: role
                 .spec
-                .workload
+                .topic
                 .payload_file
                 .as_ref()
                 .map(|_| self.payload()),

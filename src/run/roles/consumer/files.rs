@@ -92,7 +92,7 @@ impl<Batch: Delivery> Files<Batch> {
                 poll: spec.poll_policy(),
                 poll_interval_ms: spec.polling().interval().as_secs_f64() * 1e3,
                 consumers: 1,
-                has_bursts: spec.workload.arrival == Arrival::Burst,
+                has_bursts: spec.topic.arrival == Arrival::Burst,
             },
             report: Box::new(report),
             batch: PhantomData,

@@ -33,7 +33,7 @@ impl Content {
         ) {
             (Some(records), Some(table)) => Self::Rows(records.clone(), table.clone()),
             (Some(records), None) => Self::Records(records.clone()),
-            (None, _) => Self::Stamped(settings.spec.workload.message.generator(random::number())),
+            (None, _) => Self::Stamped(settings.spec.topic.message.generator(random::number())),
         }
     }
 

@@ -1,4 +1,5 @@
-//! The topic that both sides of a comparison carry: its messages, and who reads them.
+//! The messages of a topic as both sides of a comparison bill them: their size, how they compress,
+//! and how often they are read.
 
 use crate::cost::{Obstacle, Traffic};
 use crate::results::result::StepReport;
@@ -7,7 +8,7 @@ use crate::spec::info::RunInfo;
 use crate::spec::workload::Payload;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Topic {
+pub(crate) struct Messages {
     /// The mean size of a message before compression. For a row, this is the size of its JSON.
     pub(crate) message_bytes: f64,
     pub(crate) key_bytes: f64,
@@ -44,9 +45,9 @@ impl Compression {
         if info.spec.kafka().is_some() {
             return Self::Unknown;
         }
-        if let Some(ratio) = info.spec.workload.message.compression_ratio {
+        if let Some(ratio) = info.spec.topic.message.compression_ratio {
             return Self::Ratio(
-                Payload::compressed_share(info.spec.workload.message.bytes(), ratio).recip(),
+                Payload::compressed_share(info.spec.topic.message.bytes(), ratio).recip(),
             );
         }
         match info.compression.sampled_compression_ratio {
@@ -56,7 +57,7 @@ impl Compression {
     }
 }
 
-impl Topic {
+impl Messages {
     pub(crate) fn new(info: &RunInfo) -> Self {
         Self {
             message_bytes: info.mean_message_bytes(),
@@ -64,21 +65,21 @@ impl Topic {
             data_bytes: info.expected_data_bytes(),
             has_rows: info.spec.rows().is_some(),
             compression: Compression::new(info),
-            is_realistic: info.spec.workload.payload_file.is_some()
-                || info.spec.workload.message.compression_ratio.is_some(),
+            is_realistic: info.spec.topic.payload_file.is_some()
+                || info.spec.topic.message.compression_ratio.is_some(),
             compression_warning: compression_warning(info),
             groups: info.spec.consumer_groups(),
         }
     }
 
-    /// The topic with the compression that a run has counted, unless that was known before. Returns
+    /// The messages with the compression that a run has counted, unless that was known before. Returns
     /// `None` if it stays unknown.
     pub(crate) fn counted_in(&self, step: &StepReport) -> Option<Self> {
         let producer = &step.producer;
         if producer.committed == 0 {
             return None;
         }
-        let mut topic = self.clone();
+        let mut counted = self.clone();
         if self.compression == Compression::Unknown {
             // The columns of rows say nothing about how well their JSON compresses.
             if self.has_rows || producer.file_bytes == 0 {
@@ -86,12 +87,12 @@ impl Topic {
             }
             let sent_bytes = self.message_bytes * self.size_factor_in(step) + self.key_bytes;
             let ratio = sent_bytes * producer.committed as f64 / producer.file_bytes as f64;
-            topic.compression = Compression::Counted(ratio);
+            counted.compression = Compression::Counted(ratio);
         }
-        Some(topic)
+        Some(counted)
     }
 
-    /// How many times larger the messages of a run were than those of this topic.
+    /// How many times larger the messages of a run were than these.
     pub(crate) fn size_factor_in(&self, step: &StepReport) -> f64 {
         step.size_factor(self.data_bytes)
     }
@@ -125,7 +126,7 @@ impl Topic {
         }
     }
 
-    /// The topic as it compresses in the data files of this traffic.
+    /// The messages as they compress in the data files of this traffic.
     pub(crate) fn in_files_of(&self, traffic: &Traffic) -> Self {
         if !matches!(self.compression, Compression::Sampled(_)) || traffic.files.bytes == 0.0 {
             return self.clone();
@@ -169,20 +170,20 @@ impl Topic {
 fn compression_warning(info: &RunInfo) -> Option<String> {
     let records = info
         .spec
-        .workload
+        .topic
         .payload_file
         .as_ref()
         .map(PayloadFile::stats);
     let Some(kafka) = info.spec.kafka() else {
         return info
             .spec
-            .workload
+            .topic
             .message
             .data_file_warning(info.spec.producer_args(), records);
     };
     let setting = format!("Kafka's compression.type={}", kafka.codec()?);
     info.spec
-        .workload
+        .topic
         .message
         .compression_warning(&setting, records)
 }
