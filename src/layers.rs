@@ -15,7 +15,7 @@ pub use crate::base::system::machine::{Machine, cpu_seconds};
 pub use crate::base::units::{Rate, Seconds, grouped, parse_ms};
 pub use crate::results::events::{ConsumerSummary, ProducerSummary};
 pub use crate::results::files::{PartialFile, prepare_file};
-pub use crate::spec::options::{DeadlineArgs, MessageArgs, StoredProducerArgs};
+pub use crate::spec::options::{DeadlineArgs, FormatArgs, MessageArgs};
 pub use crate::spec::workload::{Arrival, MAX_BATCH_BYTES, Payload, Schedule, Share, due_us};
 
 use crate::base::exit::Failure;
@@ -27,8 +27,8 @@ use crate::run::roles::producer::{Shutdown, produce};
 use crate::spec::client::Client;
 use crate::spec::options::{CommitInterval, PollPolicy};
 use crate::spec::settings::{ConsumerSettings, ProducerSettings};
-use crate::spec::{QueueSpec, RunSpec, TableSpec, Target};
-use crate::transport::Topic;
+use crate::spec::{QueueSpec, RunSpec, TableSpec, Target, Topic};
+use crate::transport::Topic as _;
 use crate::transport::delta::{Rows, Table};
 
 /// A producer and a consumer of one table, which makes no checkpoints.
@@ -39,7 +39,7 @@ pub struct Roles {
     pub anchor: Anchor,
     pub schedule: Schedule,
     pub message: MessageArgs,
-    pub producer: StoredProducerArgs,
+    pub producer: FormatArgs,
     pub commit_interval: Duration,
     pub max_batch_bytes: usize,
     pub poll_interval: Duration,
@@ -101,15 +101,19 @@ impl Roles {
 
     fn spec(&self) -> RunSpec {
         let mut table = TableSpec::new(CommitInterval::Ms(self.commit_interval.as_millis() as u64));
-        table.producer = self.producer;
+        table.data_encoding = self.producer.data_encoding;
         table.poll = PollPolicy::Fixed;
         table.set_poll_interval(Some(self.poll_interval.as_millis() as u64));
         let queue = QueueSpec {
             notifications: true,
             ..QueueSpec::default()
         };
-        let mut spec = RunSpec::on(Target::delta(table, Client::S3mq, queue));
-        spec.topic.message = self.message.clone();
+        let topic = Topic {
+            message: self.message.clone(),
+            compression: self.producer.data_compression,
+            ..Topic::default()
+        };
+        let mut spec = RunSpec::new(topic, Target::delta(table, Client::S3mq, queue));
         spec.timing.warmup_seconds = self.warmup.as_secs_f64();
         spec
     }

@@ -26,7 +26,10 @@ pub(crate) use comparison::batch_sizes::{
 pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
 pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};
 pub(crate) use comparison::{Cheaper, CostComparison, Obstacle};
-pub(crate) use run::{Expense, add_costs, add_unmeasured_costs, bill_whole_payload_file, expense};
+pub(crate) use run::{
+    Expense, add_costs, add_unmeasured_costs, bill_counted_traffic, bill_whole_payload_file,
+    expense,
+};
 pub(crate) use time::retention_in_words;
 pub(crate) use traffic::Traffic;
 pub(crate) use traffic::footprint::Stored;

@@ -15,12 +15,17 @@ pub(crate) fn add_costs(
     loads_in_thirds: Option<[Loads; 3]>,
 ) {
     let deployment = Deployment::new(info);
-    step.cost = steady_cost(info, step);
-    step.bill = deployment.measured_bill(step);
+    bill_counted_traffic(step, info);
     if let Some(thirds) = loads_in_thirds {
         step.thirds_usd_per_month = Some(thirds.map(|loads| deployment.usd_with(step, loads)));
     }
     add_unmeasured_costs(step, info);
+}
+
+/// Prices the requests and bytes that a run has counted, for the topic of `info`.
+pub(crate) fn bill_counted_traffic(step: &mut StepReport, info: &RunInfo) {
+    step.cost = steady_cost(info, step);
+    step.bill = Deployment::new(info).measured_bill(step);
 }
 
 /// Bills an older result for its whole payload file, and not only for the records that it has sent.
@@ -35,8 +40,7 @@ pub(crate) fn bill_whole_payload_file(step: &mut StepReport, info: &RunInfo) {
     // A run that has sent the records evenly keeps its stored bill.
     if (factor - 1.0).abs() > 0.01 {
         step.whole_file_factor = Some(factor);
-        step.cost = steady_cost(info, step);
-        step.bill = deployment.measured_bill(step);
+        bill_counted_traffic(step, info);
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct KafkaRun {
     pub(crate) side: Option<KafkaSide>,
 }
 
-/// Gives each run on a store the runs of its workload on Kafka.
+/// Gives each run on a store the runs of its topic on Kafka, and bills those for that topic.
 pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {
     let (mut stores, mut clusters): (Vec<_>, Vec<_>) = sweeps
         .iter_mut()
@@ -29,9 +29,6 @@ pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {
                 continue;
             }
             for on_kafka in &mut kafka.rates {
-                // Older results record the retention only in the store's sweep.
-                let retention = &mut on_kafka.kafka_side.retention_seconds;
-                *retention = retention.or(store.first().kafka_side.retention_seconds);
                 for on_store in &mut store.rates {
                     on_store.add_kafka_run(on_kafka);
                 }
@@ -51,26 +48,34 @@ fn carry_the_same_topic(store: &Sweep, kafka: &Sweep) -> bool {
 }
 
 impl Run {
-    pub(crate) fn add_kafka_run(&mut self, kafka: &Self) {
-        let mut side = kafka.kafka_side.clone();
-        side.compare_with(&self.kafka_side, self.info.spec.commit_interval());
+    pub(crate) fn add_kafka_run(&mut self, kafka: &mut Self) {
+        let of_topic = KafkaSide::new(&self.info);
+        let mut as_run = KafkaSide::new(&kafka.info);
+        as_run.compare_with(&of_topic);
+        // The bytes that Kafka's client sent with another codec say nothing about this topic.
+        kafka.kafka_side = if as_run.codec == of_topic.codec {
+            as_run.counted_in(&kafka.measured)
+        } else {
+            of_topic.counted_in(&self.measured)
+        };
 
-        let has_cost = kafka.outcome() == Outcome::Sustained || side.given_usd.is_some();
+        let is_given = of_topic.given_usd.is_some();
+        let has_cost = kafka.outcome() == Outcome::Sustained || is_given;
         self.kafka_runs.push(KafkaRun {
             rate: kafka.rate(),
             passes: kafka.assessment.passes(),
-            side: if has_cost {
-                side.counted_in(&kafka.measured)
-            } else {
-                None
-            },
+            side: kafka.kafka_side.clone().filter(|_| has_cost),
         });
+    }
+
+    /// The rate for which the run is billed.
+    pub(crate) fn billed_rate(&self) -> Rate {
+        self.deployment.billed_rate(self.rate())
     }
 
     /// What the messages of this run would cost on Kafka; `None` if their size is unknown.
     pub(crate) fn kafka_cost(&self) -> Option<KafkaCost> {
-        let side = self.kafka_side.counted_in(&self.measured)?;
-        Some(side.cost(self.deployment.billed_rate(self.rate())))
+        Some(self.kafka_side.as_ref()?.cost(self.billed_rate()))
     }
 
     /// The cost of a run on a store beside Kafka's. Returns `None` unless Kafka ran too, or the
@@ -79,12 +84,10 @@ impl Run {
         if !self.measured.has_store() {
             return None;
         }
-        let kafka = if !self.kafka_runs.is_empty() {
-            self.best_kafka_run(self.rate())?.clone()
-        } else if self.kafka_side.is_asked_for() {
-            self.kafka_side.counted_in(&self.measured)?
+        let kafka = if self.kafka_runs.is_empty() {
+            self.kafka_side.clone().filter(KafkaSide::is_asked_for)?
         } else {
-            return None;
+            self.best_kafka_run(self.rate())?.clone()
         };
         let store = PricedTraffic::of_run(&self.deployment, &self.measured);
         Some(CostComparison { store, kafka })

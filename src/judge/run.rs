@@ -7,7 +7,8 @@ use super::costs::KafkaRun;
 use super::currency::shows_dollars;
 use crate::base::units::Rate;
 use crate::cost::{
-    Deployment, KafkaSide, MonthlyCost, add_unmeasured_costs, bill_whole_payload_file,
+    Deployment, KafkaSide, MonthlyCost, add_unmeasured_costs, bill_counted_traffic,
+    bill_whole_payload_file,
 };
 use crate::results::read_error::ReadError;
 use crate::results::result::{Outcome, StepReport};
@@ -40,10 +41,10 @@ pub(crate) struct Run {
 
     pub(crate) cost: MonthlyCost,
     pub(crate) deployment: Deployment,
-    /// The same topic on Kafka, as this run's options describe it.
-    pub(crate) kafka_side: KafkaSide,
 
     // The runs beside this one in a `ResultSet` may change the following fields.
+    /// The topic on Kafka; `None` if the size of its messages is unknown.
+    pub(crate) kafka_side: Option<KafkaSide>,
     /// The runs of the same workload on Kafka. If there are any, they replace `kafka_side`.
     pub(crate) kafka_runs: Vec<KafkaRun>,
     /// Whether the answer gives costs in dollars, and not as requests and storage.
@@ -60,6 +61,9 @@ impl Run {
         let info = stored.info;
         let mut measured = stored.result;
         // Older results lack these costs, but have everything to calculate them.
+        if stored.missing.cost_of_topic {
+            bill_counted_traffic(&mut measured, &info);
+        }
         bill_whole_payload_file(&mut measured, &info);
         add_unmeasured_costs(&mut measured, &info);
 
@@ -77,7 +81,7 @@ impl Run {
             passes_apart_from_cost: Assessment::new(&apart_from_cost, &measured).passes(),
             cost: MonthlyCost::of_run(&measured),
             deployment: Deployment::new(&info),
-            kafka_side: KafkaSide::new(&info),
+            kafka_side: KafkaSide::new(&info).counted_in(&measured),
             kafka_runs: Vec::new(),
             shows_dollars: shows_dollars(&info, goals),
             may_run_auto: !info.spec.timing.until_decided

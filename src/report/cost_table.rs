@@ -127,7 +127,7 @@ fn deployment_notes(info: &RunInfo, runs: &[Run]) -> String {
     };
 
     let mut text = String::new();
-    if let Some(retention) = info.spec.retention() {
+    if let Some(retention) = info.spec.topic.features.retention {
         let days = (retention.as_f64() + DELETED_FILE_RETENTION.as_f64()) / 86_400.0;
         text.push_str(&format!(
             "storage covers {days:.1} days, since data files are deleted a day after --retention \

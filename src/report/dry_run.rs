@@ -53,7 +53,7 @@ impl fmt::Display for DryRun<'_> {
         }
 
         // The average rate can't be varied, so any plan has it.
-        write_wrapped(f, &billed_at(first.info.pricing.average_rate))?;
+        write_wrapped(f, &billed_at(first.info.spec.topic.average_rate))?;
         writeln!(f)?;
         if self.shows_dollars {
             self.write_notes_on_costs(f)?;

@@ -225,7 +225,8 @@ fn describe_workload(info: &RunInfo) -> String {
     let spec = &info.spec;
     let mut text = format!(
         "{messages}, producers: {}, consumers: {}",
-        spec.topic.producers, spec.topic.consumers
+        spec.topic.producers,
+        spec.consumers()
     );
     let subscriptions: Vec<_> = spec
         .subscription_names()

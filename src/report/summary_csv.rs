@@ -317,7 +317,7 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     row.text("store", &info.environment.store);
     row.text("begun", &info.origin.begun);
     row.count("producers", spec.topic.producers.into());
-    row.count("consumers", spec.topic.consumers.into());
+    row.count("consumers", spec.consumers().into());
     row.count("tables", spec.topic.tables.into());
     match spec.commit_interval() {
         CommitInterval::Ms(ms) => row.count("autocommit_duration_ms", ms),
@@ -393,7 +393,7 @@ fn kafka_usd(run: &Run, cluster: ClusterName) -> Option<f64> {
 
 fn add_bill_and_objective(row: &mut SummaryRow, run: &Run) {
     let subscriptions = run.info.spec.subscription_names().len();
-    let billed_rate = run.deployment.billed_rate(run.rate()).per_second();
+    let billed_rate = run.billed_rate().per_second();
     row.count("subscriptions", subscriptions as u64);
     row.rate("billed_rate", Some(billed_rate));
 
@@ -402,7 +402,8 @@ fn add_bill_and_objective(row: &mut SummaryRow, run: &Run) {
         None => row.empty("objective"),
     }
 
-    let kafka_usd = kafka_usd(run, run.kafka_side.cluster.name);
+    let cluster = run.kafka_side.as_ref().map(|side| side.cluster.name);
+    let kafka_usd = cluster.and_then(|cluster| kafka_usd(run, cluster));
     let bill_usd = run.measured.bill.map(|bill| bill.usd_per_month);
     let floor_usd = minimum_usd(&run.measured);
     row.usd("kafka_estimate_usd_per_month", kafka_usd);

@@ -25,6 +25,8 @@ pub(crate) struct MissingFields {
     pub(crate) throttled: bool,
     /// Whether the warm-up was recorded without being rounded to whole commit intervals.
     pub(crate) rounded_warmup: bool,
+    /// Whether the cost was calculated for less than the whole topic.
+    pub(crate) cost_of_topic: bool,
 }
 
 /// The settings of a rate that has run, or that is planned.
@@ -65,6 +67,8 @@ impl Settings {
         info.key_stats = None;
         let workers = info.environment.worker_settings.take();
         let mut json = serde_json::json!(info);
+        // What the run has left out has no effect on what it measured.
+        json["asked_for"] = Value::Null;
 
         if let Some(rows) = self.info.spec.rows() {
             // A summary stands for the rows. Their schema is too long to show, and their sizes
@@ -287,7 +291,7 @@ pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
     defaults
 }
 
-/// Whether two transports were given the same work, so that their results can be compared.
+/// Whether two candidates were given the same work, so that their results can be compared.
 pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
     let (one, other) = (&a.spec.topic, &b.spec.topic);
     let records = |topic: &Topic| topic.payload_file.as_ref().map(|file| file.records);
@@ -296,13 +300,12 @@ pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
         && one.key_count == other.key_count
         && one.key_field == other.key_field
         && one.message.compression_ratio == other.message.compression_ratio;
-    let same_schedule =
-        one.arrival == other.arrival && a.pricing.average_rate == b.pricing.average_rate;
+    let same_schedule = one.arrival == other.arrival && one.average_rate == other.average_rate;
     let same_roles = one.producers == other.producers
         && one.consumers == other.consumers
         && one.tables == other.tables;
-    let subscriptions_of_a: BTreeSet<_> = a.spec.subscription_names().iter().collect();
-    let subscriptions_of_b: BTreeSet<_> = b.spec.subscription_names().iter().collect();
+    let subscriptions_of_a: BTreeSet<_> = one.subscription_names().iter().collect();
+    let subscriptions_of_b: BTreeSet<_> = other.subscription_names().iter().collect();
 
     same_messages && same_schedule && same_roles && subscriptions_of_a == subscriptions_of_b
 }

@@ -49,6 +49,7 @@ pub(super) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
         settings,
         throttled: is_format_1,
         rounded_warmup: is_format_1,
+        cost_of_topic: false,
     })
 }
 

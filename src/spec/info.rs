@@ -13,7 +13,7 @@ use super::client::Client;
 use crate::base::system::machine::Machine;
 use crate::base::units::{Rate, Seconds};
 use crate::spec::RunSpec;
-use crate::spec::kafka::KafkaBatches;
+use crate::spec::kafka::{KafkaBatches, codec_name};
 use crate::spec::options::{CommitInterval, DeadlineArgs};
 use crate::spec::prices::{KafkaPrices, Prices};
 use crate::spec::store::{StoreKind, StoreTraits};
@@ -155,15 +155,15 @@ pub(crate) struct CompressionEstimates {
     /// `compression_ratio` is set, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_batches: Option<KafkaBatches>,
+    /// How well the payload file's records would compress in Kafka's batches with zstd. `None` if
+    /// the topic is compressed, if `zstd_share` is unknown, and in results before 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kafka_batches_with_zstd: Option<KafkaBatches>,
 }
 
 /// What the run is billed at.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Pricing {
-    /// The average rate, in messages a second. Runs at higher rates are billed at this rate. `None`
-    /// if each run is billed at its own rate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) average_rate: Option<Rate>,
     /// The prices of requests and storage.
     pub(crate) prices: Prices,
     /// The price of a broker to compare with, in US dollars a month; `None` if not given.
@@ -279,12 +279,19 @@ impl RunInfo {
         })
     }
 
-    /// Whether the client compresses the messages.
-    pub(crate) fn is_compressed(&self) -> bool {
-        match self.spec.kafka() {
-            Some(kafka) => kafka.codec().is_some(),
-            None => self.spec.producer_args().data_compression != DataCompression::None,
+    /// The codec with which the client compresses the messages, if it does.
+    pub(crate) fn codec(&self) -> Option<String> {
+        if let Some(kafka) = self.spec.kafka() {
+            return kafka.codec().map(|codec| codec.to_lowercase());
         }
+        match self.spec.topic.compression {
+            DataCompression::None => None,
+            codec => Some(codec_name(codec).to_owned()),
+        }
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.codec().is_some()
     }
 
     /// `None` if messages have no keys.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::options::CommitInterval;
 use crate::base::exit::Failure;
 use crate::base::units::count;
+use s3mq_queue::DataCompression;
 
 /// Which cluster is used, and how.
 #[derive(Clone, Debug, Default, Args)]
@@ -78,6 +79,15 @@ impl KafkaArgs {
                 "--kafka-config: {key}: give a number of milliseconds, up to {MAX_LINGER_MS}"
             ))),
         }
+    }
+}
+
+/// What Kafka's `compression.type` calls a codec.
+pub(crate) fn codec_name(compression: DataCompression) -> &'static str {
+    match compression {
+        DataCompression::None => "none",
+        DataCompression::Lz4 => "lz4",
+        DataCompression::Zstd => "zstd",
     }
 }
 

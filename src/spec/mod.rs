@@ -16,10 +16,11 @@ mod stored;
 mod target;
 #[cfg(test)]
 pub(crate) mod tests;
+mod topic;
 pub(crate) mod variant;
 pub(crate) mod workload;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -27,96 +28,19 @@ use serde::{Deserialize, Serialize};
 use self::stored::{StoredSpec, null_as_default};
 use crate::base::measure::Percentiles;
 use crate::base::units::Seconds;
-use crate::spec::options::{MessageArgs, RecordStats, defaults};
-use crate::spec::workload::{
-    Arrival, KeyDistribution, Keys, MessageKeys, PartitionBy, PayloadFormat, Records,
-};
+use crate::spec::workload::{Keys, MessageKeys, Records};
 
 pub(crate) use resolve::GivenTiming;
-pub(crate) use target::{ClientSpec, KafkaSpec, QueueSpec, TableSpec, Target, TransportKind};
+pub(crate) use target::{QueueSpec, TableSpec, Target, TransportKind};
+pub(crate) use topic::{Features, PayloadFile, Topic, TopicPart};
 
-/// What is sent, for how long, and through what. It is the same for all rates of a sweep.
+/// A topic, how long it is sent, and the candidate that carries it. It is the same for all rates of a sweep.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "StoredSpec", into = "StoredSpec")]
 pub(crate) struct RunSpec {
     pub(crate) topic: Topic,
     pub(crate) timing: Timing,
     pub(crate) target: Target,
-}
-
-/// The messages, and who sends and receives them.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Topic {
-    /// The number of producers on all tables together. They share the rate.
-    pub(crate) producers: u16,
-    /// The number of consumers on each table. With subscriptions, each subscription has this many.
-    pub(crate) consumers: u16,
-    /// The number of tables that each rate is spread over.
-    pub(crate) tables: u16,
-    /// How messages are spread over time.
-    pub(crate) arrival: Arrival,
-    /// The seed of Poisson arrivals and of the keys.
-    pub(crate) seed: u64,
-    /// The number of different keys that are drawn; `None` if none are.
-    #[serde(rename = "keys")]
-    pub(crate) key_count: Option<u32>,
-    /// The field of the payload file's records that has their keys, if one has.
-    #[serde(rename = "key", default, skip_serializing_if = "Option::is_none")]
-    pub(crate) key_field: Option<String>,
-    /// The distribution of the drawn keys.
-    pub(crate) key_distribution: KeyDistribution,
-    /// How the messages are divided among the producers.
-    pub(crate) partition_by: PartitionBy,
-    /// How long the first consumer stops in the middle of each run; `None` if it doesn't stop.
-    #[serde(rename = "consumer_pause_seconds")]
-    pub(crate) consumer_pause: Option<Seconds>,
-    /// Size and content of generated messages.
-    #[serde(flatten)]
-    pub(crate) message: MessageArgs,
-    /// The file with the messages; `None` if s3mq generated them.
-    pub(crate) payload_file: Option<PayloadFile>,
-}
-
-/// One producer and one consumer of the smallest messages.
-impl Default for Topic {
-    fn default() -> Self {
-        Self {
-            producers: 1,
-            consumers: 1,
-            tables: 1,
-            arrival: Arrival::Uniform,
-            seed: 0,
-            key_count: None,
-            key_field: None,
-            key_distribution: KeyDistribution::Uniform,
-            partition_by: PartitionBy::RoundRobin,
-            consumer_pause: None,
-            message: defaults(),
-            payload_file: None,
-        }
-    }
-}
-
-/// A file whose records were sent as messages, repeatedly.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct PayloadFile {
-    /// The file's path, as it was given.
-    pub file: PathBuf,
-    /// How the file's records are delimited.
-    pub format: PayloadFormat,
-    /// The number of records.
-    pub records: usize,
-    /// The mean size of a record, in bytes.
-    pub mean_bytes: f64,
-}
-
-impl PayloadFile {
-    pub(crate) fn stats(&self) -> RecordStats {
-        RecordStats {
-            count: self.records,
-            mean_bytes: self.mean_bytes,
-        }
-    }
 }
 
 /// How long a run lasts, and what of it is measured.
@@ -170,10 +94,10 @@ pub(crate) struct Assignment {
 }
 
 impl RunSpec {
-    /// A run of the default workload, without an end.
-    pub(crate) fn on(target: Target) -> Self {
+    /// A run of this topic, without an end.
+    pub(crate) fn new(topic: Topic, target: Target) -> Self {
         Self {
-            topic: Topic::default(),
+            topic,
             timing: Timing::default(),
             target,
         }
@@ -218,9 +142,19 @@ impl RunSpec {
     /// The number of consumer groups, which is how many times each message is delivered. Each
     /// subscription is a group. Without subscriptions, each consumer is a group of its own.
     pub(crate) fn consumer_groups(&self) -> u16 {
-        match self.subscription_names().len() {
+        match self.topic.subscription_names().len() {
             0 => self.topic.consumers,
             subscriptions => u16::try_from(subscriptions).unwrap_or(u16::MAX),
+        }
+    }
+
+    /// The number of consumers on each table, or in each subscription. A client without
+    /// subscriptions has one plain consumer in place of each.
+    pub(crate) fn consumers(&self) -> u16 {
+        if self.has_subscription() {
+            self.topic.consumers
+        } else {
+            self.consumer_groups()
         }
     }
 

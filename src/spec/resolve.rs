@@ -60,7 +60,7 @@ impl RunSpec {
         if processes > max_processes.into() {
             return Err(FlagConflict::TooManyProcesses {
                 producers,
-                consumers: self.topic.consumers,
+                consumers: self.consumers(),
                 subscriptions: self.subscription_names().len(),
                 tables,
                 processes,

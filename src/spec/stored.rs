@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{ClientSpec, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic};
+use super::{Features, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic};
 use crate::spec::client::Client;
 use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::CommitInterval;
@@ -22,53 +22,75 @@ pub(super) struct StoredSpec {
     table: TableSpec,
     #[serde(flatten)]
     queue: QueueSpec,
+    /// The features as they ran.
+    #[serde(flatten)]
+    features: Features,
+    /// What the topic asked for, if another candidate than s3mq's client ran it without some of
+    /// that. The run's cost is for this topic. Results before 0.3.0 lack the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    asked_for: Option<AskedFor>,
     /// The cluster and the client's settings, if Kafka carried the messages. The options of tables
     /// and stores then have no meaning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kafka: Option<KafkaInfo>,
 }
 
+/// The parts of a topic that a run may have in another form, or not at all.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct AskedFor {
+    /// The number of consumers on each table. With subscriptions, each subscription has this many.
+    consumers: u16,
+    #[serde(flatten)]
+    features: Features,
+}
+
 impl From<RunSpec> for StoredSpec {
     fn from(spec: RunSpec) -> Self {
-        let mut stored = Self {
-            client: spec.client(),
-            table: TableSpec::new(CommitInterval::Auto),
-            queue: QueueSpec {
-                subscription: spec.subscription(),
-                ..QueueSpec::default()
-            },
-            kafka: None,
-            topic: spec.topic,
-            timing: spec.timing,
-        };
-        match spec.target {
-            Target::Delta(delta) => {
-                stored.table = delta.table;
-                if let ClientSpec::S3mq(queue) = delta.client {
-                    stored.queue = *queue;
-                }
-            }
-            Target::Kafka(kafka) => {
-                // With the defaults of a table, a comparison doesn't list these as differences.
-                stored.queue.notifications = true;
-                stored.queue.hedging = true;
-                stored.kafka = Some(kafka.cluster);
-            }
+        let mut asked_for = None;
+        if spec.queue().is_none() && !spec.topic.features.parts().is_empty() {
+            asked_for = Some(AskedFor {
+                consumers: spec.topic.consumers,
+                features: spec.topic.features.clone(),
+            });
         }
-        stored
+        let mut queue = spec.queue().cloned().unwrap_or_default();
+        if spec.kafka().is_some() {
+            // With the defaults of a table, a comparison doesn't list these as differences.
+            queue.notifications = true;
+            queue.hedging = true;
+        }
+        let table = spec.table().cloned();
+
+        Self {
+            client: spec.client(),
+            table: table.unwrap_or_else(|| TableSpec::new(CommitInterval::Auto)),
+            queue,
+            features: Features {
+                retention: spec.retention(),
+                subscription: spec.subscription(),
+                rows: spec.rows().cloned(),
+            },
+            asked_for,
+            kafka: spec.kafka().cloned(),
+            topic: Topic {
+                consumers: spec.consumers(),
+                ..spec.topic
+            },
+            timing: spec.timing,
+        }
     }
 }
 
 impl From<StoredSpec> for RunSpec {
     fn from(stored: StoredSpec) -> Self {
+        let mut topic = stored.topic;
+        topic.features = stored.features;
+        if let Some(asked_for) = stored.asked_for {
+            topic.consumers = asked_for.consumers;
+            topic.features = asked_for.features;
+        }
         let target = match stored.kafka {
-            Some(cluster) => {
-                let groups = stored.queue.subscription.map(|all| all.names().to_vec());
-                Target::Kafka(KafkaSpec {
-                    groups: groups.unwrap_or_default(),
-                    cluster,
-                })
-            }
+            Some(cluster) => Target::Kafka(cluster),
             None => Target::delta(
                 stored.table,
                 stored.client.unwrap_or_default(),
@@ -76,7 +98,7 @@ impl From<StoredSpec> for RunSpec {
             ),
         };
         Self {
-            topic: stored.topic,
+            topic,
             timing: stored.timing,
             target,
         }

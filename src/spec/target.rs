@@ -5,17 +5,15 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::RunSpec;
 use super::stored::null_as_default;
+use super::{RunSpec, TopicPart};
 use crate::base::units::Seconds;
 use crate::spec::client::Client;
 use crate::spec::kafka::KafkaInfo;
-use crate::spec::options::{
-    CommitInterval, PollPolicy, StoredProducerArgs, Subscribed, SubscriptionArgs, defaults,
-};
+use crate::spec::options::{CommitInterval, FormatArgs, PollPolicy, Subscribed, SubscriptionArgs};
 use crate::spec::workload::RowsInfo;
-use s3mq_queue::SubscriptionName;
 use s3mq_queue::command::Poll;
+use s3mq_queue::{DataEncoding, SubscriptionName};
 
 /// What carries the messages.
 #[derive(
@@ -45,7 +43,8 @@ pub(crate) enum TransportKind {
 #[derive(Clone, Debug)]
 pub(crate) enum Target {
     Delta(Box<DeltaSpec>),
-    Kafka(KafkaSpec),
+    /// The cluster and the client's settings. A bench fills them in when it has connected.
+    Kafka(KafkaInfo),
 }
 
 #[derive(Clone, Debug)]
@@ -57,7 +56,7 @@ pub(crate) struct DeltaSpec {
 /// The code that writes and reads the tables.
 #[derive(Clone, Debug)]
 pub(crate) enum ClientSpec {
-    S3mq(Box<QueueSpec>),
+    S3mq(QueueSpec),
     Deltalake,
 }
 
@@ -75,8 +74,8 @@ pub(crate) struct TableSpec {
     pub(crate) names_default_checkpoint_interval: bool,
     /// The number of versions that are added to each table before a run. They are not measured.
     pub(crate) preload_versions: u64,
-    #[serde(flatten)]
-    pub(crate) producer: StoredProducerArgs,
+    /// The encoding of the Parquet column `data`.
+    pub(crate) data_encoding: DataEncoding,
     /// How the consumer polled.
     pub(crate) poll: PollPolicy,
     /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
@@ -84,41 +83,24 @@ pub(crate) struct TableSpec {
     pub(crate) poll_interval_ms: f64,
 }
 
-/// What only s3mq's own client can do. The default does none of it.
+/// The settings that only s3mq's own client has. The default turns them all off.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct QueueSpec {
     /// Whether the producers of a table share their commits.
     #[serde(rename = "group_commit", default, deserialize_with = "null_as_default")]
     #[schemars(with = "Option<bool>")]
     pub(crate) has_group_commit: bool,
-    /// The age at which messages expire; `None` if they never do.
-    #[serde(rename = "retention_seconds")]
-    pub(crate) retention: Option<Seconds>,
-    /// How consumers acknowledge messages; `None` if they don't.
-    pub(crate) subscription: Option<SubscriptionArgs>,
-    /// The table that held the payload file's records as rows; `None` if they were bytes, as on
-    /// Kafka. `message_bytes` is the size of their JSON.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) rows: Option<RowsInfo>,
     /// Whether the roles were allowed to use notifications of the store.
     pub(crate) notifications: bool,
     /// Whether slow requests were hedged.
     pub(crate) hedging: bool,
 }
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct KafkaSpec {
-    /// The consumer groups. Without any, each consumer gets all messages.
-    pub(crate) groups: Vec<SubscriptionName>,
-    /// The cluster and the client's settings. A bench fills them in when it has connected.
-    pub(crate) cluster: KafkaInfo,
-}
-
 impl Target {
     /// A table with this `client`. Only s3mq's own takes the settings of `queue`.
     pub(crate) fn delta(table: TableSpec, client: Client, queue: QueueSpec) -> Self {
         let client = match client {
-            Client::S3mq => ClientSpec::S3mq(Box::new(queue)),
+            Client::S3mq => ClientSpec::S3mq(queue),
             Client::Deltalake => ClientSpec::Deltalake,
         };
         Self::Delta(Box::new(DeltaSpec { table, client }))
@@ -133,7 +115,7 @@ impl TableSpec {
             checkpoint_interval: 0,
             names_default_checkpoint_interval: false,
             preload_versions: 0,
-            producer: defaults(),
+            data_encoding: DataEncoding::Plain,
             poll: PollPolicy::Adaptive,
             poll_interval_ms: 0.0,
         };
@@ -167,14 +149,14 @@ impl RunSpec {
     pub(crate) fn kafka(&self) -> Option<&KafkaInfo> {
         match &self.target {
             Target::Delta(_) => None,
-            Target::Kafka(kafka) => Some(&kafka.cluster),
+            Target::Kafka(kafka) => Some(kafka),
         }
     }
 
     pub(crate) fn kafka_mut(&mut self) -> Option<&mut KafkaInfo> {
         match &mut self.target {
             Target::Delta(_) => None,
-            Target::Kafka(kafka) => Some(&mut kafka.cluster),
+            Target::Kafka(kafka) => Some(kafka),
         }
     }
 
@@ -244,16 +226,37 @@ impl RunSpec {
         self.queue().is_some_and(|queue| queue.hedging)
     }
 
+    /// The parts of the topic that the candidate can't carry. Kafka has all of them in its own way.
+    pub(crate) fn left_out(&self) -> Vec<TopicPart> {
+        match self.client() {
+            Some(Client::Deltalake) => self.topic.features.parts(),
+            Some(Client::S3mq) | None => Vec::new(),
+        }
+    }
+
+    /// A candidate that doesn't carry the whole topic is shown only for reference.
+    pub(crate) fn carries_topic(&self) -> bool {
+        self.left_out().is_empty()
+    }
+
+    /// The retention that the run's producers apply.
     pub(crate) fn retention(&self) -> Option<Seconds> {
-        self.queue()?.retention
+        self.queue().and(self.topic.features.retention)
     }
 
+    /// The rows that the run's producers send.
     pub(crate) fn rows(&self) -> Option<&RowsInfo> {
-        self.queue()?.rows.as_ref()
+        self.queue().and(self.topic.features.rows.as_ref())
     }
 
-    pub(crate) fn producer_args(&self) -> StoredProducerArgs {
-        self.table().map(|table| table.producer).unwrap_or_default()
+    pub(crate) fn format_args(&self) -> FormatArgs {
+        FormatArgs {
+            data_encoding: self
+                .table()
+                .map(|table| table.data_encoding)
+                .unwrap_or_default(),
+            data_compression: self.topic.compression,
+        }
     }
 
     pub(crate) fn preload_versions(&self) -> u64 {
@@ -298,11 +301,10 @@ impl RunSpec {
 
     /// The subscriptions, or Kafka's consumer groups.
     pub(crate) fn subscription_names(&self) -> &[SubscriptionName] {
-        if let Target::Kafka(kafka) = &self.target {
-            return &kafka.groups;
+        match self.client() {
+            Some(Client::Deltalake) => &[],
+            Some(Client::S3mq) | None => self.topic.subscription_names(),
         }
-        let subscription = self.queue().and_then(|queue| queue.subscription.as_ref());
-        subscription.map_or(&[], SubscriptionArgs::names)
     }
 
     /// What a consumer of each subscription needs.
@@ -314,8 +316,8 @@ impl RunSpec {
     /// shared subscription.
     pub(crate) fn subscription(&self) -> Option<SubscriptionArgs> {
         match &self.target {
-            Target::Delta(_) => self.queue()?.subscription.clone(),
-            Target::Kafka(kafka) => SubscriptionArgs::of_groups(&kafka.groups),
+            Target::Delta(_) => self.queue().and(self.topic.features.subscription.clone()),
+            Target::Kafka(_) => SubscriptionArgs::of_groups(self.topic.subscription_names()),
         }
     }
 }

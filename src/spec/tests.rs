@@ -3,12 +3,12 @@
 
 use clap::Parser;
 
+use super::Target;
 use super::info::{Deadlines, Environment, Pricing, RunInfo};
 use super::kafka::KafkaInfo;
 use super::options::defaults;
 use super::prices::Prices;
 use super::workload::{KeyColumn, RowTable, RowsInfo};
-use super::{KafkaSpec, Target};
 use crate::base::system::machine::Machine;
 use crate::base::units::Seconds;
 use crate::cli::SetupArgs;
@@ -47,7 +47,6 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         compression: Default::default(),
         pricing: Pricing {
             prices: Prices::named("s3-standard").unwrap().unwrap(),
-            average_rate: None,
             broker_usd_per_month: None,
         },
         price_basis: Default::default(),
@@ -57,8 +56,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
 
 /// Makes `info` describe a run on this Kafka cluster.
 pub(crate) fn put_on_kafka(info: &mut RunInfo, cluster: KafkaInfo) {
-    let groups = info.spec.subscription_names().to_vec();
-    info.spec.target = Target::Kafka(KafkaSpec { groups, cluster });
+    info.spec.target = Target::Kafka(cluster);
 }
 
 /// Rows with one column of the type `long`, which has this name.

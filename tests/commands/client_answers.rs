@@ -76,6 +76,7 @@ fn report_on_both(edit: impl Fn(&mut Value)) -> Finished {
     let command = s3mq("report results");
     copy_reference("delta", &command.path("results/client-s3mq"), |file| {
         as_variant(file, "client", "s3mq", "client-s3mq");
+        file["run"]["retention_seconds"] = Value::Null;
     });
     copy_reference("delta", &command.path("results/client-deltalake"), |file| {
         as_aged(file, 50);

@@ -268,7 +268,6 @@ const OWN_CLIENT: [(&str, &str); 18] = [
     ("bench", "--group-commit=true"),
     ("bench", "--retention 1h"),
     ("bench", "--schema s.json --payload-file p"),
-    ("bench", "--average-rate 5"),
     ("bench", "--duration auto"),
     ("bench", "--slo cost<50 --slo p99<1s"),
     ("bench", "--assert 70:cost>=1"),

@@ -7,7 +7,7 @@ use clap::Parser;
 use s3mq::cli::storage::{BackendArg, StorageArgs};
 use s3mq::cli::{Failure, VERSION};
 use s3mq::layers::MAX_BATCH_BYTES;
-use s3mq::layers::{MessageArgs, StoredProducerArgs};
+use s3mq::layers::{FormatArgs, MessageArgs};
 use s3mq::layers::{Rate, Seconds, parse_ms};
 use s3mq_queue::storage::Prefix;
 
@@ -102,7 +102,7 @@ pub(super) struct Args {
     pub(super) message: MessageArgs,
 
     #[command(flatten)]
-    pub(super) producer: StoredProducerArgs,
+    pub(super) producer: FormatArgs,
 
     #[command(flatten, next_help_heading = "Store")]
     pub(super) storage: StorageArgs,

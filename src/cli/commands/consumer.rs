@@ -11,11 +11,12 @@ use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::storage::StorageArgs;
 use crate::run::roles::process::Process;
+use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::{
     CommitArgs, ConsumerFiles, FlowArgs, PercentileArgs, PollArgs, SubscriptionArgs, TimelineArgs,
 };
 use crate::spec::settings::{ConsumerSettings, DEFAULT_WAIT_TIMEOUT, Pause};
-use crate::spec::{KafkaSpec, QueueSpec, RunSpec, TableSpec, Target};
+use crate::spec::{QueueSpec, RunSpec, TableSpec, Target, Topic};
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 use s3mq_queue::storage::{LakePath, Needs};
@@ -80,11 +81,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             process.consume(&settings, &path.to_string(), connect).await
         }
         Location::Kafka { cluster, topic } => {
-            let target = Target::Kafka(KafkaSpec {
-                groups: consumer.subscription.names().to_vec(),
-                ..KafkaSpec::default()
-            });
-            let settings = consumer.resolve(target, anchor);
+            let settings = consumer.resolve(Target::Kafka(KafkaInfo::default()), anchor);
             let connect = Box::pin(async { cluster.topic(&topic) });
             let process = Process::standalone(role.process_options(output))?;
             process.consume(&settings, &topic, connect).await
@@ -182,7 +179,6 @@ impl ConsumerArgs {
         table.poll = self.poll.policy();
         table.set_poll_interval(self.poll.poll_interval_ms);
         let queue = QueueSpec {
-            subscription: self.subscription.if_named(),
             notifications: self.poll.uses_notifications(),
             hedging,
             ..QueueSpec::default()
@@ -192,7 +188,8 @@ impl ConsumerArgs {
 
     /// Makes the settings from flags that were checked.
     fn resolve(self, target: Target, anchor: Anchor) -> ConsumerSettings {
-        let mut spec = RunSpec::on(target);
+        let mut spec = RunSpec::new(Topic::default(), target);
+        spec.topic.features.subscription = self.subscription.if_named();
         spec.topic.producers = self.producers;
         spec.timing.warmup_seconds = self.warmup_seconds;
         spec.timing.timeline_interval = self.timeline.interval_seconds;

@@ -15,13 +15,14 @@ use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::TextFiles;
 use crate::cli::storage::StorageArgs;
 use crate::run::roles::process::Process;
+use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::{
-    ArrivalArgs, CommitArgs, GroupCommitArgs, KeyArgs, MessageArgs, PayloadFileArgs, PollPolicy,
-    RetentionArgs, StoredProducerArgs, TimelineArgs, WriteArgs,
+    ArrivalArgs, CommitArgs, FormatArgs, GroupCommitArgs, KeyArgs, MessageArgs, PayloadFileArgs,
+    PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
 };
 use crate::spec::settings::{DEFAULT_GRACE, ProducerSettings, refuse_empty_schedule};
 use crate::spec::workload::{MessageKeys, RowTable, Schedule, Share};
-use crate::spec::{KafkaSpec, QueueSpec, RunSpec, TableSpec, Target};
+use crate::spec::{QueueSpec, RunSpec, TableSpec, Target};
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Needs};
 
@@ -93,7 +94,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
                 .await
         }
         Location::Kafka { cluster, topic } => {
-            let settings = producer.resolve(Target::Kafka(KafkaSpec::default()), anchor, rows)?;
+            let settings = producer.resolve(Target::Kafka(KafkaInfo::default()), anchor, rows)?;
             let connect = Box::pin(async { cluster.topic(&topic) });
             Process::standalone(options)?
                 .produce(&settings, connect)
@@ -192,7 +193,7 @@ struct ProducerArgs {
     message: MessageArgs,
 
     #[command(flatten)]
-    stored: StoredProducerArgs,
+    format: FormatArgs,
 
     #[command(flatten)]
     payload_file: PayloadFileArgs,
@@ -229,14 +230,12 @@ impl ProducerArgs {
     fn table_target(&self, hedging: bool) -> Target {
         let client = self.client.client;
         let mut table = TableSpec::new(self.commit.autocommit_duration_ms);
-        table.producer = self.stored;
+        table.data_encoding = self.format.data_encoding;
         table.set_checkpoint_interval(self.checkpoint.checkpoint_interval, client);
         let queue = QueueSpec {
             has_group_commit: self.group_commit.is_on(),
-            retention: self.expiry.retention,
             notifications: self.poll == PollPolicy::Auto,
             hedging,
-            ..QueueSpec::default()
         };
         Target::delta(table, client, queue)
     }
@@ -248,15 +247,15 @@ impl ProducerArgs {
         anchor: Anchor,
         rows: Option<RowTable>,
     ) -> Result<ProducerSettings, Failure> {
-        let mut spec = RunSpec::on(target);
-        spec.topic = self.keying.topic(&self.arrival, &self.message);
+        let mut topic = self.keying.topic(&self.arrival, &self.message);
+        topic.compression = self.format.data_compression;
+        topic.features.retention = self.expiry.retention;
+        let mut spec = RunSpec::new(topic, target);
         spec.timing.timeline_interval = self.timeline.interval_seconds;
         let key_field = self.keying.key.as_deref();
         let records = self.payload_file.read(key_field).map_err(Failure::usage)?;
         let schedule = self.schedule(spec.keys(records.as_ref()))?;
-        if let Some(queue) = spec.queue_mut() {
-            queue.rows = self.payload_file.as_rows(records.as_ref(), rows.as_ref())?;
-        }
+        spec.topic.features.rows = self.payload_file.as_rows(records.as_ref(), rows.as_ref())?;
         Ok(ProducerSettings {
             producer_id: self.producer_id,
             grace: self.grace_seconds.as_duration(),

@@ -6,11 +6,6 @@ use super::Lack;
 const NO_FORECAST: &str =
     "whose commits slow down as the log grows, so no run predicts its monthly cost";
 
-pub(super) const AVERAGE_RATE: Lack = Lack {
-    reason: NO_FORECAST,
-    beside_ours: LeftOut("the average rate"),
-};
-
 pub(super) const COST_LIMITS: Lack = Lack {
     reason: NO_FORECAST,
     beside_ours: LeftOut("a check of its cost"),

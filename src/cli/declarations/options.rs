@@ -204,6 +204,7 @@ fn table() -> Vec<Declaration> {
             .own_client(lacks::OTHER_TABLES),
         table("data-encoding", &[RUNS, PRODUCER]).varies(),
         table("data-compression", &[RUNS, PRODUCER, SEND])
+            .prices_kafka()
             .varies()
             .summary(&[PLAN, SEND], "none, lz4 or zstd"),
         option("keep-data", Table, &[RUNS]),
@@ -318,7 +319,6 @@ fn output() -> Vec<Declaration> {
 fn cost() -> Vec<Declaration> {
     vec![
         option("average-rate", Cost, &[RUNS])
-            .own_client(lacks::AVERAGE_RATE)
             .summary(&[RUNS], "Average rate, for storage and cost"),
         // A bench runs on one store, but a plan needs none.
         option("prices", Cost, &[RUNS])

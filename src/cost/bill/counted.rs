@@ -83,7 +83,7 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
         cost = cost.with_subscription(prices, requests.map(|count| count / f64::from(consumers)));
     }
 
-    if let Some(retention) = info.spec.retention() {
+    if let Some(retention) = info.spec.topic.features.retention {
         let seconds = step.producer.sending_seconds;
         cost = cost.with_retention(prices, retention, &step.retention, seconds);
     }

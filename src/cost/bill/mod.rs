@@ -280,9 +280,9 @@ impl Deployment {
     }
 
     /// The requests a second that retention sends once the tables are as old as the retention
-    /// period.
+    /// period. They are known only for s3mq's own client.
     pub(super) fn retention_load(&self, traffic: &Traffic) -> Load {
-        let Some(retention) = self.retention else {
+        let (Some(retention), Client::S3mq) = (self.retention, self.client) else {
             return Load::default();
         };
         let tables = f64::from(self.tables);

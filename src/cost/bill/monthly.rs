@@ -154,12 +154,12 @@ pub(crate) struct PricedTraffic {
     pub(crate) deployment: Deployment,
     pub(crate) rate: Rate,
     pub(crate) traffic: Traffic,
-    pub(super) source: TrafficSource,
+    pub(in crate::cost) source: TrafficSource,
     pub(crate) cost: MonthlyCost,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum TrafficSource {
+pub(in crate::cost) enum TrafficSource {
     Counted,
     /// The traffic is the least that the workload can have.
     Planned,
@@ -200,14 +200,30 @@ impl PricedTraffic {
         }
     }
 
-    /// The same traffic with another retention.
-    pub(crate) fn with_retention(&self, retention: Seconds) -> Self {
-        let mut changed = self.clone();
-        changed.deployment.retention = Some(retention);
+    /// The same traffic with this retention, unless it has one.
+    pub(crate) fn or_retention(&self, retention: Seconds) -> Self {
+        let mut deployment = self.deployment.clone();
+        deployment.retention.get_or_insert(retention);
+        self.repriced(deployment, self.traffic)
+    }
+
+    /// The same traffic with data files that zstd has compressed; `None` if their size is unknown.
+    pub(crate) fn with_zstd(&self) -> Option<Self> {
+        let traffic = self.traffic.with_larger_files(self.deployment.zstd_share?);
+        Some(self.repriced(self.deployment.clone(), traffic))
+    }
+
+    fn repriced(&self, deployment: Deployment, traffic: Traffic) -> Self {
         let before = self.deployment.charges(&self.traffic).total();
-        let after = changed.deployment.charges(&self.traffic).total();
-        changed.cost.low_usd += after - before;
-        changed
+        let after = deployment.charges(&traffic).total();
+        let mut cost = self.cost.clone();
+        cost.low_usd += after - before;
+        Self {
+            deployment,
+            traffic,
+            cost,
+            ..*self
+        }
     }
 }
 

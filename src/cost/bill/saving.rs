@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::doubt::BillRange;
 use crate::base::amounts::dollars;
 use crate::base::units::Rate;
-use crate::cost::{Deployment, PricedTraffic, Traffic};
+use crate::cost::{Deployment, PricedTraffic};
 use crate::spec::options::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
 use crate::spec::prices::Prices;
 use crate::spec::store::StoreKind;
@@ -101,7 +101,7 @@ impl PricedTraffic {
     fn saving(&self, change: Change, before: &BillRange) -> Option<Saving> {
         let changed = self.deployment.with_change(change)?;
         let traffic = if change == Change::Compression {
-            compressed(self.traffic, self.deployment.zstd_share?)
+            self.traffic.with_larger_files(self.deployment.zstd_share?)
         } else {
             self.traffic
                 .projected(self.deployment.at(self.rate), changed.at(self.rate))
@@ -207,16 +207,6 @@ impl Deployment {
         }
         Some(changed)
     }
-}
-
-/// Returns `traffic` with the size of its data files multiplied by `share`.
-fn compressed(mut traffic: Traffic, share: f64) -> Traffic {
-    for load in [&mut traffic.loads.uploads, &mut traffic.loads.downloads] {
-        load.bytes_sent *= share;
-        load.bytes_received *= share;
-    }
-    traffic.files.bytes *= share;
-    traffic
 }
 
 impl Change {

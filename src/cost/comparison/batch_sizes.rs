@@ -27,32 +27,36 @@ pub(super) const REQUEST_BYTES: u64 = 60;
 /// The level of zstd that Kafka's clients use by default.
 const ZSTD_LEVEL: i32 = 3;
 
-/// Records how well the codec of `--data-compression` shrinks the messages, unless their ratio is
-/// given. `records` are the user's own messages.
+/// Records how well the topic's codec shrinks the messages, unless their ratio is given. For the
+/// user's own `records` of a topic without a codec, it records what zstd would do.
 pub(crate) fn add_sampled_compression(
     info: &mut RunInfo,
     records: Option<&Records>,
     partitions: usize,
 ) {
-    let Some(samples) = sample(
-        info,
-        records,
-        info.spec.producer_args().data_compression,
-        Headers::None,
-    ) else {
+    let batches = |codec| {
+        Some(KafkaBatches {
+            partitions,
+            store_interval: None,
+            samples: sample(info, records, codec, Headers::None)?,
+            samples_with_header: Vec::new(),
+        })
+    };
+    let codec = info.spec.topic.compression;
+    if codec == DataCompression::None && info.compression.zstd_share.is_some() {
+        info.compression.kafka_batches_with_zstd = batches(DataCompression::Zstd);
+        return;
+    }
+
+    let Some(batches) = batches(codec) else {
         return;
     };
     let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
-    info.compression.sampled_compression_ratio = samples.last().map(|full| {
+    info.compression.sampled_compression_ratio = batches.samples.last().map(|full| {
         let ratio = raw_bytes * full.messages as f64 / full.bytes as f64;
         ratio.max(1.0)
     });
-    info.compression.kafka_batches = Some(KafkaBatches {
-        partitions,
-        store_interval: None,
-        samples,
-        samples_with_header: Vec::new(),
-    });
+    info.compression.kafka_batches = Some(batches);
 }
 
 /// The batches of a run on Kafka, with its client's codec; `None` unless s3mq has that codec too.

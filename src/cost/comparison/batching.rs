@@ -24,6 +24,8 @@ const AUTO_INTERVAL_MS: u64 = 100;
 pub(crate) struct Batching {
     /// The sizes of compressed batches; `None` if none were sampled.
     sampled: Option<KafkaBatches>,
+    /// The sizes that zstd would give to batches that aren't compressed, if those are known.
+    sampled_with_zstd: Option<KafkaBatches>,
     arrival: Arrival,
     producers: f64,
     /// The number of partitions that a producer fills at the same time.
@@ -42,6 +44,7 @@ impl Batching {
         let store_interval = sampled.as_ref().and_then(|batches| batches.store_interval);
         Self {
             sampled,
+            sampled_with_zstd: info.compression.kafka_batches_with_zstd.clone(),
             arrival: info.spec.topic.arrival,
             producers: info.spec.topic.producers.into(),
             open_partitions: open_partitions(info, partitions(info) as f64),
@@ -49,6 +52,16 @@ impl Batching {
             store_interval: store_interval.unwrap_or(info.spec.commit_interval()),
             correction: 1.0,
         }
+    }
+
+    /// The same batches with zstd; `None` if their sizes are unknown.
+    pub(super) fn with_zstd(&self) -> Option<Self> {
+        Some(Self {
+            sampled: Some(self.sampled_with_zstd.clone()?),
+            sampled_with_zstd: None,
+            correction: 1.0,
+            ..*self
+        })
     }
 
     /// The linger in milliseconds, unless it is Kafka's default.
@@ -82,6 +95,7 @@ impl Batching {
         self.sampled.as_ref()?;
         let plain = Self {
             sampled: None,
+            sampled_with_zstd: None,
             ..*self
         };
         let plain_bytes = plain.log_bytes(&messages.with_ratio(1.0), cluster, rate);

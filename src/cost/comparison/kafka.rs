@@ -10,12 +10,13 @@ use crate::cost::time::{DAY_SECONDS, MONTH_SECONDS};
 use crate::cost::{BillRange, Messages};
 use crate::results::result::StepReport;
 use crate::spec::info::RunInfo;
-use crate::spec::options::CommitInterval;
 use crate::spec::prices::KafkaPrices;
 
 #[derive(Clone, Debug)]
 pub(crate) struct KafkaSide {
     pub(crate) messages: Messages,
+    /// The codec for which the messages are billed.
+    pub(crate) codec: Option<String>,
     pub(crate) batching: Batching,
     /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
     pub(crate) retention_seconds: Option<f64>,
@@ -38,7 +39,7 @@ impl KafkaSide {
         let prices = info.price_basis.kafka_prices.clone();
         let retention_seconds = match prices.retention_days {
             Some(days) => Some(days * DAY_SECONDS),
-            None => info.spec.retention().map(Seconds::as_f64),
+            None => info.spec.topic.features.retention.map(Seconds::as_f64),
         };
         // Older results lack `kafka_prices_given`, but flags can set only these two fields.
         let from_flags = KafkaPrices {
@@ -53,6 +54,7 @@ impl KafkaSide {
         };
         Self {
             messages: Messages::new(info),
+            codec: info.codec(),
             batching: Batching::new(info),
             retention_seconds,
             cluster: ClusterSetup { name, prices },
@@ -74,11 +76,27 @@ impl KafkaSide {
         Some(side)
     }
 
-    /// Takes over what a store's side says about the comparison. Kafka runs only once for all
-    /// values of a varied retention or commit interval.
-    pub(crate) fn compare_with(&mut self, store: &Self, commit_interval: CommitInterval) {
+    /// Takes over what a store's side says about the comparison. Kafka runs only once for all commit
+    /// intervals, and older results record the retention only for the store.
+    pub(crate) fn compare_with(&mut self, store: &Self) {
         self.retention_seconds = store.retention_seconds.or(self.retention_seconds);
-        self.batching.store_interval = commit_interval;
+        self.batching.store_interval = store.batching.store_interval;
+    }
+
+    /// The same side if the client compressed with zstd; `None` if that cost is unknown.
+    pub(super) fn with_zstd(&self) -> Option<Self> {
+        let mut side = self.clone();
+        if self.given_usd.is_none() {
+            side.batching = self.batching.with_zstd()?;
+        }
+        Some(side)
+    }
+
+    /// The same side with this retention, unless it has one.
+    pub(super) fn or_retention(&self, retention: Seconds) -> Self {
+        let mut side = self.clone();
+        side.retention_seconds.get_or_insert(retention.as_f64());
+        side
     }
 
     /// The messages as they compress in the batches of a cluster, at `rate`.

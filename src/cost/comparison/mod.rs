@@ -150,11 +150,9 @@ impl CostComparison {
         if self.store.deployment.retention.is_some() || self.kafka.retention_seconds.is_some() {
             return None;
         }
-        let mut kafka = self.kafka.clone();
-        kafka.retention_seconds = Some(WEEK.as_f64());
         Some(Self {
-            store: self.store.with_retention(WEEK),
-            kafka,
+            store: self.store.or_retention(WEEK),
+            kafka: self.kafka.or_retention(WEEK),
         })
     }
 }

@@ -205,7 +205,7 @@ impl<'a> SampleFile<'a> {
     }
 
     fn bytes(self) -> Result<u64, PlanError> {
-        let format = self.info.spec.producer_args().data_format();
+        let format = self.info.spec.format_args().data_format();
         self.batch.file_bytes(format).map_err(PlanError::Encoding)
     }
 }

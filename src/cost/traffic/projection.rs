@@ -37,14 +37,10 @@ impl Deployment {
 
 impl Traffic {
     /// The traffic that the bill is based on: the measured traffic, scaled down to the average rate
-    /// if that is below the step's rate, and scaled to the whole payload file. A client that ages
-    /// is billed for exactly the requests that it sent.
+    /// if that is below the step's rate, and scaled to the whole payload file.
     pub(crate) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
         let mut measured = Self::measured(step);
         let file_factor = step.whole_file_factor.unwrap_or(1.0);
-        if deployment.client.ages() {
-            return measured.with_larger_files(file_factor);
-        }
 
         // A bench's log entries carry the times of its messages, which can make them ten times as
         // large as those of production. So their size is calculated, as in a plan.
@@ -69,7 +65,7 @@ impl Traffic {
     }
 
     /// The same requests, with data files that are `factor` times as large.
-    fn with_larger_files(mut self, factor: f64) -> Self {
+    pub(in crate::cost) fn with_larger_files(mut self, factor: f64) -> Self {
         self.files.bytes *= factor;
         self.loads.uploads.bytes_sent *= factor;
         self.loads.downloads.bytes_received *= factor;

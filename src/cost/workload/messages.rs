@@ -42,17 +42,14 @@ impl Compression {
         if !info.is_compressed() {
             return Self::Off;
         }
-        if info.spec.kafka().is_some() {
-            return Self::Unknown;
-        }
         if let Some(ratio) = info.spec.topic.message.compression_ratio {
             return Self::Ratio(
                 Payload::compressed_share(info.spec.topic.message.bytes(), ratio).recip(),
             );
         }
         match info.compression.sampled_compression_ratio {
-            Some(ratio) => Self::Sampled(ratio),
-            None => Self::Unknown,
+            Some(ratio) if info.spec.kafka().is_none() => Self::Sampled(ratio),
+            _ => Self::Unknown,
         }
     }
 }
@@ -179,7 +176,7 @@ fn compression_warning(info: &RunInfo) -> Option<String> {
             .spec
             .topic
             .message
-            .data_file_warning(info.spec.producer_args(), records);
+            .data_file_warning(info.spec.format_args(), records);
     };
     let setting = format!("Kafka's compression.type={}", kafka.codec()?);
     info.spec

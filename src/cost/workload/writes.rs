@@ -228,7 +228,7 @@ mod tests {
             ("2097152", "", Some("524,288")),
         ] {
             let mut info = info_of(flags);
-            info.spec.queue_mut().unwrap().rows = Some(rows_of("id", KeyColumn::Omitted));
+            info.spec.topic.features.rows = Some(rows_of("id", KeyColumn::Omitted));
             let rows = Deployment {
                 records: Some(5_000),
                 ..Deployment::new(&info)

@@ -186,7 +186,7 @@ mod tests {
     use crate::spec::store::StoreKind;
     use crate::spec::tests::info_of;
     use crate::spec::variant::VariedOption;
-    use crate::spec::{KafkaSpec, Target, TransportKind};
+    use crate::spec::{Target, TransportKind};
 
     /// A bench of the candidates against `p99<1s`. The times are their p99s.
     #[derive(Clone, Copy)]
@@ -230,7 +230,7 @@ mod tests {
             step.confidence_intervals = latencies.confidence_intervals;
             step.client = client.unwrap_or_default();
             let Some(client) = client else {
-                info.spec.target = Target::Kafka(KafkaSpec::default());
+                info.spec.target = Target::Kafka(Default::default());
                 info.origin.variant.options = vec![VariedOption::transport(TransportKind::Kafka)];
                 step.transport = TransportKind::Kafka;
                 return sweep_of("Kafka", [&step], &info);

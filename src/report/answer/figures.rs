@@ -233,10 +233,10 @@ impl KeyFigure {
 
     /// A figure for each cluster on which the run's topic is estimated.
     fn estimates(name: &str, run: &Run) -> Vec<Self> {
-        let Some(side) = run.kafka_side.counted_in(&run.measured) else {
+        let Some(side) = &run.kafka_side else {
             return Vec::new();
         };
-        let rate = run.deployment.billed_rate(run.rate());
+        let rate = run.billed_rate();
         let average = run.on_average();
 
         let mut figures = Vec::new();

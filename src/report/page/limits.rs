@@ -38,7 +38,7 @@ pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
 pub(super) fn add_broker_price(limits: &mut Vec<Limit>, sweeps: &[Sweep]) {
     let Some(broker_usd) = sweeps
         .iter()
-        .find_map(|sweep| sweep.first().kafka_side.given_usd)
+        .find_map(|sweep| sweep.info().pricing.broker_usd_per_month)
     else {
         return;
     };

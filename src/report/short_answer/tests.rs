@@ -603,13 +603,13 @@ fn for_owner(change: fn(&mut RunResult)) -> String {
 #[test]
 fn the_owner_of_a_store_is_told_what_it_must_provide() {
     // Ten commits a second write twenty objects.
-    let growing = for_owner(|rate| rate.info.spec.queue_mut().unwrap().retention = None);
+    let growing = for_owner(|rate| rate.info.spec.topic.features.retention = None);
     for words in ["requests/s  objects/month  bytes/month", "52.6 million"] {
         assert!(growing.contains(words), "{growing}");
     }
 
     // Log entries stay for a day, and data files for two.
-    let kept = for_owner(|rate| rate.info.spec.queue_mut().unwrap().retention = "1d".parse().ok());
+    let kept = for_owner(|rate| rate.info.spec.topic.features.retention = "1d".parse().ok());
     for words in ["objects kept  bytes kept", " 2.6 million"] {
         assert!(kept.contains(words), "{kept}");
     }
@@ -645,7 +645,7 @@ fn a_store_beside_kafka_has_dollars() {
 #[test]
 fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
     let mut rate = reference().sweeps[STORE_SWEEP].rates.remove(0);
-    rate.info.spec.queue_mut().unwrap().retention = None;
+    rate.info.spec.topic.features.retention = None;
     let deployment = Deployment::new(&rate.info);
     let step = &mut rate.measured;
     let plain = Stored::predicted(step, &deployment).unwrap();
@@ -848,7 +848,7 @@ fn a_narrow_table_keeps_the_percentiles_that_are_judged_or_chosen() {
 fn a_page_that_draws_kafkas_cost_folds_the_remark_on_it() {
     let mut sweep = reference().sweeps[STORE_SWEEP].clone();
     for run in &mut sweep.rates {
-        run.kafka_side.given_usd = Some(600.0);
+        run.kafka_side.as_mut().unwrap().given_usd = Some(600.0);
         run.kafka_runs.clear();
     }
     let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);

@@ -7,6 +7,7 @@
 mod completion;
 mod find;
 mod guess;
+mod old_topics;
 mod stored;
 
 use std::path::{Path, PathBuf};
@@ -47,6 +48,7 @@ impl Experiment {
             completion::add_losses_of_summary(directory, &mut record.sweeps[index], results);
             sweeps.extend(sweep);
         }
+        old_topics::restore_topics(&mut sweeps);
         Ok(Self {
             directory: directory.to_owned(),
             notes: find::notes_on_other_sweeps(directory, &record),

@@ -117,7 +117,7 @@ impl Process {
                 .spec
                 .topic
                 .message
-                .repetition_warning(settings.spec.producer_args(), records)
+                .repetition_warning(settings.spec.format_args(), records)
         {
             eprint_warning(&warning);
         }

@@ -40,19 +40,19 @@ pub struct MessageArgs {
     pub compression_ratio: Option<f64>,
 }
 
-/// The options that `producer` and a bench share, and that results store as they were given.
-#[derive(Clone, Copy, Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
-pub struct StoredProducerArgs {
+/// How a producer writes its data files.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct FormatArgs {
     /// Encoding of the Parquet column `data`
     #[arg(long, value_enum, default_value = "plain")]
     pub data_encoding: DataEncoding,
 
-    /// Compression of the data files
+    /// Compression of the data files. In a bench, Kafka's client takes the same codec
     #[arg(long, value_enum, default_value = "none")]
     pub data_compression: DataCompression,
 }
 
-impl StoredProducerArgs {
+impl FormatArgs {
     /// The format for the queue's producer.
     pub fn data_format(self) -> DataFormat {
         DataFormat {
@@ -84,7 +84,7 @@ impl MessageArgs {
     /// traffic. `records` is the content of the payload file, if there is one.
     pub(crate) fn repetition_warning(
         &self,
-        producer: StoredProducerArgs,
+        producer: FormatArgs,
         records: Option<&Records>,
     ) -> Option<String> {
         let stats = records.map(|records| RecordStats {
@@ -97,7 +97,7 @@ impl MessageArgs {
     /// Like `repetition_warning`, but takes the number of the records and their mean size.
     pub(crate) fn data_file_warning(
         &self,
-        producer: StoredProducerArgs,
+        producer: FormatArgs,
         records: Option<RecordStats>,
     ) -> Option<String> {
         if producer.data_compression != DataCompression::None {
@@ -259,7 +259,7 @@ mod tests {
         ] {
             let spec = info_of(flags).spec;
             let message = &spec.topic.message;
-            let warning = message.repetition_warning(spec.producer_args(), None);
+            let warning = message.repetition_warning(spec.format_args(), None);
             assert_eq!(warning.is_some(), is_warned, "{flags}");
         }
     }

@@ -12,7 +12,7 @@ use super::{backlog, upkeep};
 use crate::base::exit::{Failure, interrupted};
 use crate::console::terminal::eprint_warning;
 use crate::results::events::Event;
-use crate::spec::options::StoredProducerArgs;
+use crate::spec::options::FormatArgs;
 use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 use crate::transport::{ReceiverOf, Report, Topic};
 use s3mq_queue::command::{self, MakeCheckpoint, OptionalColumn, Start};
@@ -78,10 +78,10 @@ fn producer_options(settings: &ProducerSettings) -> command::ProducerOptions {
     let mut options = command::ProducerOptions::default();
     options.producer_id = settings.producer_id;
     // The pattern names every option, so that the compiler asks what a new one sets.
-    let StoredProducerArgs {
+    let FormatArgs {
         data_encoding,
         data_compression,
-    } = spec.producer_args();
+    } = spec.format_args();
     options.data_format.encoding = data_encoding;
     options.data_format.compression = data_compression;
     options.checkpoint_interval = spec.checkpoint_interval();

@@ -14,8 +14,9 @@ use super::{Cluster, Topics};
 use crate::base::exit::{Failure, interrupted};
 use crate::console::process::signals;
 use crate::console::terminal::print_verbatim;
+use crate::spec::kafka::KafkaInfo;
 use crate::spec::settings::ConsumerSettings;
-use crate::spec::{KafkaSpec, RunSpec, Target};
+use crate::spec::{RunSpec, Target};
 use s3mq_clock::Anchor;
 
 /// How long `clean` watches a topic. If the topic grows in this time, a bench is still using it.
@@ -33,7 +34,7 @@ impl Cluster {
         ));
 
         topics.check_deletion("give --kafka-topic").await?;
-        let spec = RunSpec::on(Target::Kafka(KafkaSpec::default()));
+        let spec = RunSpec::new(Default::default(), Target::Kafka(KafkaInfo::default()));
         let consumer = ConsumerSettings::new(spec, Anchor::now(), 0);
         let trial = signals::stop_token()?
             .run_until_cancelled(topics.write_and_read(&[consumer], TrialStream::Empty))

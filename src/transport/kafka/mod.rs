@@ -111,7 +111,11 @@ impl Cluster {
         } else {
             0
         };
-        let topics = Topics::open(self, members).await?;
+        let cluster = Self {
+            args: self.args.clone(),
+            settings: self.settings.with_compression(spec.topic.compression),
+        };
+        let topics = Topics::open(&cluster, members).await?;
         if cleanup == Cleanup::DeleteData {
             topics
                 .check_deletion("give --kafka-topic, or --keep-data to leave a topic for each rate")

@@ -105,9 +105,7 @@ impl TopicSender {
                 nonce: rand::random(),
             },
             message_counts: vec![0; partition_count],
-            compresses: !settings
-                .get("compression.type")
-                .eq_ignore_ascii_case("none"),
+            compresses: settings.compresses(),
             sticky: StickyPartition {
                 turn: producer_id.unsigned_abs() as usize,
                 until_ns: 0,

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rdkafka::ClientConfig;
+use s3mq_queue::DataCompression;
 
 use super::login::check_mechanism;
 use super::numbers;
 use super::properties::{self, Entry};
 use crate::base::exit::Failure;
 use crate::spec::kafka::{
-    JAVA_BATCH_SIZE, KafkaArgs, LATER_DEFAULTS, LIBRDKAFKA_BATCH_SIZE, STICKY_MS, is_secret,
-    trim_invisible,
+    JAVA_BATCH_SIZE, KafkaArgs, LATER_DEFAULTS, LIBRDKAFKA_BATCH_SIZE, STICKY_MS, codec_name,
+    is_secret, trim_invisible,
 };
 
 type Properties = BTreeMap<String, String>;
@@ -34,10 +35,9 @@ const CA_LOCATION: &str = "ssl.ca.location";
 /// - `heartbeat.interval.ms`: a short interval lets a group form quickly.
 /// - `queue.buffering.max.*`, `queued.max.messages.kbytes`: these limit the memory of a producer,
 ///   and of each client of a consumer.
-const DEFAULTS: [(&str, &str); 13] = [
+const DEFAULTS: [(&str, &str); 12] = [
     ("acks", "all"),
     ("client.id", "s3mq"),
-    ("compression.type", "none"),
     ("delivery.timeout.ms", "120000"),
     ("fetch.error.backoff.ms", "100"),
     ("fetch.queue.backoff.ms", "1"),
@@ -170,6 +170,17 @@ impl Settings {
         let mut fitted = self.clone();
         fitted.set_unless_given("batch.size", batch_size);
         fitted
+    }
+
+    /// Returns a copy whose client compresses as the topic does, unless the user has chosen a codec.
+    pub(super) fn with_compression(&self, compression: DataCompression) -> Self {
+        let mut settings = self.clone();
+        settings.set_unless_given("compression.type", codec_name(compression));
+        settings
+    }
+
+    pub(super) fn compresses(&self) -> bool {
+        codec(&self.0).is_some()
     }
 
     /// Names the setting that turns compression on, if any: the client's setting, or else the
@@ -340,6 +351,19 @@ mod tests {
                     .recorded()["batch.size"],
                 bytes
             );
+        }
+    }
+
+    #[test]
+    fn the_client_takes_the_topics_codec_unless_the_user_chooses_one() {
+        for (flags, expected) in [
+            ("", "zstd"),
+            ("compression.type=none", "none"),
+            ("compression.codec=gzip", "gzip"),
+        ] {
+            let client = settings(flags).with_compression(DataCompression::Zstd);
+
+            assert_eq!(client.get("compression.type"), expected);
         }
     }
 

@@ -136,9 +136,7 @@ fn warn_of_kafkas_codec(setup: &Setup) {
         .any(|(name, value)| {
             matches!(name, "compression.type" | "compression.codec") && value != "none"
         });
-    if has_codec
-        && setup.config().info.spec.producer_args().data_compression == DataCompression::None
-    {
+    if has_codec && setup.config().info.spec.topic.compression == DataCompression::None {
         eprint_warning(
             "a plan ignores Kafka's compression.type; give --data-compression, which counts for both sides",
         );

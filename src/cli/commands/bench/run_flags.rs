@@ -9,13 +9,14 @@ use super::{CommitIntervals, SetupArgs};
 use crate::base::units::{Seconds, count, parse_seconds_or_none};
 use crate::cli::flags::checkpoints::CheckpointArgs;
 use crate::cli::flags::client::ClientFlags;
+use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::{
     ArrivalArgs, FlagConflict, GroupCommitArgs, KeyArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED,
     PercentileArgs, ProcessArgs, RetentionArgs, SubscriptionArgs, TimelineArgs,
     repeatable_subscription,
 };
 use crate::spec::{
-    GivenTiming, KafkaSpec, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic, TransportKind,
+    Features, GivenTiming, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic, TransportKind,
 };
 
 #[derive(Clone, Debug, Args)]
@@ -106,14 +107,8 @@ impl SetupArgs {
     /// Like [`Self::spec`], without its checks and without the defaults that depend on the timing.
     pub(crate) fn unchecked_spec(&self, transport: TransportKind) -> RunSpec {
         let run = &self.run;
-        let mut spec = RunSpec {
-            topic: Topic {
-                producers: run.processes.producers,
-                consumers: run.processes.consumers,
-                tables: run.processes.tables,
-                consumer_pause: run.consumer_pause,
-                ..run.keys.topic(&run.arrival, &self.message)
-            },
+        RunSpec {
+            topic: self.topic(),
             timing: Timing {
                 duration: run.length.seconds(),
                 until_decided: run.length.is_auto(),
@@ -124,18 +119,28 @@ impl SetupArgs {
             },
             target: match transport {
                 TransportKind::Delta => self.table_target(),
-                TransportKind::Kafka => Target::Kafka(KafkaSpec {
-                    groups: run.subscription.names().to_vec(),
-                    ..KafkaSpec::default()
-                }),
+                TransportKind::Kafka => Target::Kafka(KafkaInfo::default()),
             },
-        };
-        // A client without subscriptions gets one plain consumer for each.
-        let subscriptions = run.subscription.names().len();
-        if subscriptions > 0 && !spec.has_subscription() {
-            spec.topic.consumers = u16::try_from(subscriptions).unwrap_or(u16::MAX);
         }
-        spec
+    }
+
+    /// The topic that every candidate gets, without what the payload file tells.
+    fn topic(&self) -> Topic {
+        let run = &self.run;
+        Topic {
+            producers: run.processes.producers,
+            consumers: run.processes.consumers,
+            tables: run.processes.tables,
+            consumer_pause: run.consumer_pause,
+            compression: self.format.data_compression,
+            average_rate: self.prices.average_rate,
+            features: Features {
+                retention: run.retention(),
+                subscription: run.subscription.if_named(),
+                rows: None,
+            },
+            ..run.keys.topic(&run.arrival, &self.message)
+        }
     }
 
     fn table_target(&self) -> Target {
@@ -143,16 +148,13 @@ impl SetupArgs {
         let client = run.client.client;
         let mut table = TableSpec {
             preload_versions: run.preload_versions,
-            producer: self.stored,
+            data_encoding: self.format.data_encoding,
             poll: self.poll.policy(),
             ..TableSpec::new(run.commit_intervals.longest())
         };
         table.set_checkpoint_interval(run.checkpoint.checkpoint_interval, client);
         let queue = QueueSpec {
             has_group_commit: run.group_commit.is_on(),
-            retention: run.retention(),
-            subscription: run.subscription.if_named(),
-            rows: None,
             notifications: self.poll.uses_notifications(),
             hedging: !self.storage.no_hedging,
         };

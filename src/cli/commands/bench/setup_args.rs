@@ -29,9 +29,7 @@ use crate::run::bench::{Config, now};
 use crate::spec::info::{
     CompressionEstimates, Deadlines, Environment, PriceBasis, Pricing, RunInfo, RunOrigin,
 };
-use crate::spec::options::{
-    MessageArgs, OutputArgs, PayloadFileArgs, PollArgs, StoredProducerArgs,
-};
+use crate::spec::options::{FormatArgs, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs};
 use crate::spec::prices::StorePrices;
 use crate::spec::store::StoreKind;
 use crate::spec::variant::Variant;
@@ -57,7 +55,7 @@ pub(crate) struct SetupArgs {
     pub(super) output: OutputArgs,
 
     #[command(flatten)]
-    prices: PriceArgs,
+    pub(super) prices: PriceArgs,
 
     /// Label the results, such as --tag network=10G. May be repeated
     #[arg(long = "tag", value_name = "NAME=VALUE", value_parser = parse_tag)]
@@ -85,7 +83,7 @@ pub(crate) struct SetupArgs {
     pub(super) message: MessageArgs,
 
     #[command(flatten)]
-    pub(super) stored: StoredProducerArgs,
+    pub(super) format: FormatArgs,
 
     #[command(flatten)]
     own_messages: PayloadFileArgs,
@@ -181,9 +179,7 @@ impl SetupArgs {
         } = self.read_payload_file(table.as_ref(), inputs)?;
         spec.topic.message = self.message.clone();
         spec.topic.payload_file = payload_file;
-        if let Some(queue) = spec.queue_mut() {
-            queue.rows = rows;
-        }
+        spec.topic.features.rows = rows;
         let compression_ratio = self.message.compression_ratio;
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
@@ -206,12 +202,6 @@ impl SetupArgs {
             .map_err(Failure::runtime_from)?;
 
         let record_keys = records.as_ref().and_then(|records| records.keys.as_ref());
-        // The cost of a client that ages holds only at the pace of its run.
-        let average_rate = if spec.ages() {
-            None
-        } else {
-            self.prices.average_rate
-        };
 
         let mut info = RunInfo {
             origin: RunOrigin {
@@ -245,11 +235,9 @@ impl SetupArgs {
             key_stats: record_keys.map(|keys| keys.stats()),
             compression: CompressionEstimates {
                 zstd_share: zstd_share.or(generated_share),
-                sampled_compression_ratio: None,
-                kafka_batches: None,
+                ..CompressionEstimates::default()
             },
             pricing: Pricing {
-                average_rate,
                 prices,
                 broker_usd_per_month: self.prices.broker_cost_per_month,
             },
@@ -315,7 +303,7 @@ impl SetupArgs {
         inputs: &mut Inputs,
     ) -> Result<OwnMessages, Failure> {
         let Some(file) = self.own_messages.payload_file.clone() else {
-            if let Some(warning) = self.message.repetition_warning(self.stored, None) {
+            if let Some(warning) = self.message.repetition_warning(self.format, None) {
                 inputs.warnings.push(warning);
             }
             return Ok(OwnMessages::default());
@@ -329,7 +317,7 @@ impl SetupArgs {
         let records = self.read_records(&file, &source)?;
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
-        if let Some(warning) = self.message.repetition_warning(self.stored, Some(&records)) {
+        if let Some(warning) = self.message.repetition_warning(self.format, Some(&records)) {
             inputs.warnings.push(warning);
         }
 

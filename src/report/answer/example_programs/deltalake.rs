@@ -27,7 +27,7 @@ pub(super) fn program(info: &RunInfo) -> String {
         Poll::Adaptive { expected } => expected / 10,
     };
     let poll_us = poll_interval.as_micros();
-    let compression = match info.spec.producer_args().data_compression {
+    let compression = match info.spec.topic.compression {
         DataCompression::Lz4 => "LZ4_RAW",
         DataCompression::Zstd => "ZSTD(Default::default())",
         DataCompression::None => "UNCOMPRESSED",

@@ -277,7 +277,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         }
     }
 
-    let compression = info.spec.producer_args().data_compression;
+    let compression = info.spec.topic.compression;
     if compression != DataCompression::None {
         let value = Code {
             python: format!("{:?}", value_name(&compression)),
@@ -285,7 +285,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         };
         options.push(option("compression", value));
     }
-    let encoding = info.spec.producer_args().data_encoding;
+    let encoding = info.spec.format_args().data_encoding;
     if encoding != DataEncoding::Plain {
         let value = Code {
             python: format!("{:?}", value_name(&encoding)),

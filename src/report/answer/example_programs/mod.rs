@@ -145,7 +145,7 @@ impl QueuePrograms {
         let needs_library = subscriptions.iter().any(Subscription::needs_library)
             || info.spec.polls_at_fixed_times()
             || !info.spec.uses_notifications()
-            || info.spec.producer_args().data_encoding != DataEncoding::Plain
+            || info.spec.format_args().data_encoding != DataEncoding::Plain
             || info.spec.given_checkpoint_interval().is_some();
 
         Self {
@@ -267,7 +267,7 @@ mod tests {
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
         let keyed = |column| {
             let mut info = info_of("--keys 5");
-            info.spec.queue_mut().unwrap().rows = Some(rows_of(column, KeyColumn::Added));
+            info.spec.topic.features.rows = Some(rows_of(column, KeyColumn::Added));
             QueuePrograms::new(&info)
         };
 

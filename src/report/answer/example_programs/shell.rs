@@ -67,7 +67,7 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
     } else if info.spec.group_commit_pays() {
         command += " --group-commit=false";
     }
-    let compression = info.spec.producer_args().data_compression;
+    let compression = info.spec.topic.compression;
     if compression != DataCompression::None {
         command += &format!(" --data-compression {}", value_name(&compression));
     }

@@ -32,15 +32,13 @@ pub(crate) fn storage_on_kafka(side: &KafkaSide, rate: Rate) -> String {
 
 /// The compression and the retention of a run's cost.
 pub(crate) fn storage_of_run(run: &Run) -> String {
-    if run.measured.has_store() {
-        let deployment = PricedTraffic::of_run(&run.deployment, &run.measured).deployment;
-        return storage_in_words(&deployment.messages, deployment.retention_seconds());
+    if !run.measured.has_store()
+        && let Some(side) = &run.kafka_side
+    {
+        return storage_on_kafka(side, run.billed_rate());
     }
-    let side = &run.kafka_side;
-    match side.counted_in(&run.measured) {
-        Some(sent) => storage_on_kafka(&sent, run.deployment.billed_rate(run.rate())),
-        None => storage_in_words(&side.messages, side.retention_seconds),
-    }
+    let deployment = PricedTraffic::of_run(&run.deployment, &run.measured).deployment;
+    storage_in_words(&deployment.messages, deployment.retention_seconds())
 }
 
 /// A clause on what the costs of these runs are for; `None` if no run has a cost. Beside a store,
@@ -50,11 +48,6 @@ pub(crate) fn cost_basis<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<Stri
     runs.retain(|run| run.outcome() == Outcome::Sustained);
     if runs.iter().any(|run| run.measured.has_store()) {
         runs.retain(|run| run.measured.has_store());
-    }
-
-    // The answer says elsewhere what the cost of a client that ages is for.
-    if runs.iter().any(|run| !run.measured.client.ages()) {
-        runs.retain(|run| !run.measured.client.ages());
     }
 
     let lowest = runs.iter().map(|run| run.rate()).min()?;

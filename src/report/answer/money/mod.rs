@@ -332,13 +332,13 @@ impl Findings {
         let side = match run.cost_comparison() {
             Some(costs) if costs.is_fair() => Some(costs.kafka),
             _ if run.measured.has_store() => None,
-            _ => run.kafka_side.counted_in(&run.measured),
+            _ => run.kafka_side.clone(),
         };
         let Some(side) = side.filter(|side| side.given_usd.is_none()) else {
             return;
         };
 
-        let cost = side.cost(run.deployment.billed_rate(run.rate()));
+        let cost = side.cost(run.billed_rate());
         for estimate in cost.estimates() {
             self.details.add(clusters::with_prices(&estimate.cluster));
         }

@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::cost::KafkaSide;
-use crate::fixtures::{answer_of, costing, sweep_of};
-use crate::judge::Kind;
+use crate::fixtures::costing;
 use crate::report::answer::Answer;
 use crate::results::events::Discovery;
 use crate::results::result::StepReport;
@@ -95,25 +94,30 @@ fn the_store_has_to_beat_the_tuned_cluster() {
 }
 
 #[test]
-fn the_cheapest_run_on_kafka_replaces_the_estimate_from_the_stores_run() {
-    let on_store = info_of("--retention 1d --message-size 1024");
-    let mut sweep = sweep_of("", [&costing(50.0)], &on_store);
-    let mut on_kafka = costing(0.0);
-    on_kafka.transport = TransportKind::Kafka;
-    on_kafka.producer.file_bytes = on_kafka.producer.data_bytes / 4;
-    for codec in ["none", "zstd"] {
-        let mut info = info_of("--compression-ratio 4 --message-size 1024");
-        crate::spec::tests::put_on_kafka(&mut info, client_with(codec).unwrap());
-        sweep.rates[0].add_kafka_run(&Run::just_measured(&info, on_kafka.clone()));
+fn kafka_is_billed_for_the_topics_codec_whichever_its_client_had() {
+    // Uncompressed, the topic costs $195 on the default cluster.
+    let topic = "--retention 1d --message-size 1024 --compression-ratio 4";
+    for (topics_codec, usd) in [("none", 195.0), ("zstd", 49.0)] {
+        for clients_codec in ["none", "zstd", "gzip"] {
+            let mut info = info_of(&format!("{topic} --data-compression {topics_codec}"));
+            let mut on_store = Run::just_measured(&info, costing(50.0));
+            crate::spec::tests::put_on_kafka(&mut info, client_with(clients_codec).unwrap());
+            let mut step = costing(0.0);
+            step.transport = TransportKind::Kafka;
+            let mut on_kafka = Run::just_measured(&info, step);
+
+            on_store.add_kafka_run(&mut on_kafka);
+
+            let in_row = on_kafka.kafka_cost().unwrap();
+            let compared = on_store.cost_comparison().unwrap().kafka_cost();
+            assert_eq!(in_row, compared);
+            let billed = in_row.range().highest;
+            assert!(
+                (billed / usd - 1.0).abs() < 0.05,
+                "{clients_codec}: {billed}"
+            );
+        }
     }
-
-    let text = answer_of(Kind::Sweep, vec![sweep]).to_string();
-
-    assert!(text.contains("under $39 (tuned) or $4 (default)"), "{text}");
-    assert!(
-        text.contains("On Kafka, messages are compressed 4 to 1, kept for 1 d"),
-        "{text}"
-    );
 }
 
 #[test]
@@ -194,11 +198,11 @@ fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
     step.producer.file_bytes = step.producer.data_bytes / 2;
     assert_eq!(usd(&info, &step), Some(195.0), "only Parquet has shrunk");
 
-    info.spec.table_mut().unwrap().producer.data_compression = s3mq_queue::DataCompression::Zstd;
+    info.spec.topic.compression = s3mq_queue::DataCompression::Zstd;
     info.compression.sampled_compression_ratio = Some(2.0);
     assert_eq!(usd(&info, &step), Some(98.0));
 
-    info.pricing.average_rate = "512".parse().ok();
+    info.spec.topic.average_rate = "512".parse().ok();
     assert_eq!(usd(&info, &step), Some(49.0));
 
     // Older results don't have what Kafka's client made of the bytes.
@@ -219,7 +223,7 @@ fn requests_at_the_average_are_rough_without_a_commit_interval() {
         ("100", "512", false),
     ] {
         let mut info = info_of(&format!("--autocommit-duration-ms {interval}"));
-        info.pricing.average_rate = average.parse().ok();
+        info.spec.topic.average_rate = average.parse().ok();
         assert_eq!(
             answer(&info, &costing(1.0))
                 .to_string()

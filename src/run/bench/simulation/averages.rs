@@ -4,7 +4,7 @@ use super::tables::{Bench, Finished};
 
 fn run(rate: u32, average: u32, flags: &str) -> Finished {
     let mut bench = Bench::at(rate, flags);
-    bench.info.pricing.average_rate = average.to_string().parse().ok();
+    bench.info.spec.topic.average_rate = average.to_string().parse().ok();
     bench.run()
 }
 

@@ -57,7 +57,7 @@ fn leases_are_billed_apart_from_data() {
 fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     let mut bench = Bench::at(10, "--seconds-to-stream 4 --autocommit-duration-ms 500");
     let plain = bench.run().number("/bill/usd_per_month");
-    bench.info.spec.queue_mut().unwrap().retention = "7d".parse().ok();
+    bench.info.spec.topic.features.retention = "7d".parse().ok();
     bench.info.goals.objective = vec![format!("cost<{}", plain + 2.0)];
     let finished = bench.run();
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());

@@ -58,7 +58,7 @@ impl Orders {
             records: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        bench.info.spec.queue_mut().unwrap().rows = Some(table.check(records).unwrap());
+        bench.info.spec.topic.features.rows = Some(table.check(records).unwrap());
         bench.payload_path = Some(file.path().into());
         bench
     }
@@ -108,7 +108,7 @@ fn a_plan_knows_of_statistics() {
 fn footers_do_not_shrink_at_the_average_rate() {
     let orders = Orders::new(100, 0);
     let mut peak = orders.bench(100, "--seconds-to-stream 8");
-    peak.info.pricing.average_rate = "5".parse().ok();
+    peak.info.spec.topic.average_rate = "5".parse().ok();
     let average = orders.bench(5, "--seconds-to-stream 8");
     let [calculated, counted] =
         [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
