@@ -4,7 +4,7 @@
 //! 2. `traffic` has the workload's requests and bytes. A `plan` calculates them, and a `run` counts
 //!    them. Both end in a [`PricedTraffic`], and share everything from there on.
 //! 3. `bill` turns the traffic into a [`MonthlyCost`], which outputs, gates and rankings all use.
-//! 4. `comparison` prices the same topic on Kafka, and decides which side is cheaper.
+//! 4. `comparison` prices the same topic on Kafka, and has the rule that chooses a candidate.
 //!
 //! The types that result files store are in `results/cost`. docs/cost.md has the method.
 
@@ -25,6 +25,8 @@ pub(crate) use comparison::batch_sizes::{
 };
 pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
 pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};
+pub(crate) use comparison::offer::{Bills, Offer, Price};
+pub(crate) use comparison::recommendation::{Condition, Fallback, Pick, Recommendation};
 pub(crate) use comparison::{Cheaper, CostComparison, Obstacle};
 pub(crate) use run::{
     Expense, add_costs, add_unmeasured_costs, bill_counted_traffic, bill_whole_payload_file,

@@ -52,7 +52,7 @@ pub(crate) struct Conclusion {
 
     /// The choices among variants, or among the candidates of a tuning.
     pub(crate) contests: Vec<Contest>,
-    /// The choice among clients and Kafka; `None` unless several of them carry one workload.
+    /// The choice among clients and Kafka; `None` unless several of them have run one topic.
     pub(crate) choice: Option<Choice>,
     /// `None` if there are no figures.
     pub(crate) lead: Option<Lead>,
@@ -119,12 +119,12 @@ impl Conclusion {
             && matches!(kind, Kind::Variants | Kind::Transports)
             && are_candidates(sweeps)
         {
-            let mut choice = Choice::new(sweeps, lead.rate);
-            if conclusion.is_partial() {
-                // A missing run might have won.
-                choice.pick = None;
-            }
-            conclusion.choice = Some(choice);
+            // In partial results, a missing run might have won.
+            conclusion.choice = Some(if conclusion.is_partial() {
+                Choice::empty(lead.rate)
+            } else {
+                Choice::new(sweeps, lead.rate)
+            });
         }
         conclusion
     }
@@ -212,15 +212,20 @@ impl Conclusion {
             .find_map(|contest| contest.winner)
     }
 
-    /// The index of the candidate to take.
-    pub(crate) fn pick(&self) -> Option<usize> {
-        Some(self.choice.as_ref()?.pick?.sweep)
+    /// The indices of the candidate to take, and of the one for the other case.
+    pub(crate) fn picks(&self) -> Vec<usize> {
+        self.choice.iter().flat_map(Choice::picks).collect()
     }
 
     /// The worst of all decisions; `None` for a neutral answer, such as a ranking of sweeps.
     pub(crate) fn decision(&self) -> Option<Decision> {
         let mut decisions = Vec::from_iter(self.lead?.decision);
         decisions.extend(self.gates.iter().map(|gate| gate.check.decision));
+        if let Some(choice) = &self.choice
+            && choice.undecided_reason.is_some()
+        {
+            decisions.push(Decision::Undecided);
+        }
         if self.is_partial() || self.is_outdated || self.has_damaged_record {
             // The missing runs might have failed.
             decisions.push(Decision::Undecided);
@@ -246,7 +251,8 @@ impl Conclusion {
         }
     }
 
-    /// The one reason that the headline gives; `None` unless the conclusion is undecided.
+    /// The one reason that the statements give; `None` unless the conclusion is undecided. A choice
+    /// has a reason of its own.
     pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
         if self.decision() != Some(Decision::Undecided) {
             return None;

@@ -28,7 +28,7 @@ pub(crate) struct Contest {
     /// A run that passes with a longer interval than the winner, but never reached a steady state.
     /// Its cost includes the run's start and end, so it may really be the cheaper one.
     pub(crate) rough_rival: Option<usize>,
-    /// The runs that are cheaper than the winner, and might meet the objective in a longer run.
+    /// The undecided runs that would win by passing. They leave the contest undecided.
     pub(crate) undecided_rivals: Vec<usize>,
     pub(crate) decision: Decision,
     /// Why the contest is undecided; `None` if it is decided.
@@ -92,11 +92,12 @@ impl Entrant<'_> {
     }
 }
 
-/// Groups the sweeps that are alternatives to each other. Kafka beside a store is left out.
+/// Groups the sweeps that are alternatives to each other. Kafka beside a store is left out, and so
+/// is a client that doesn't carry the whole topic.
 pub(super) fn by_workload(sweeps: &[Sweep]) -> Vec<Vec<usize>> {
     let workload = |index: &usize| sweeps[*index].variant.workload();
     let mut gated: Vec<_> = (0..sweeps.len()).collect();
-    gated.retain(|&index| sweeps[index].variant.is_gated());
+    gated.retain(|&index| sweeps[index].variant.is_gated() && sweeps[index].carries_topic());
 
     let mut groups = Vec::new();
     for own in distinct(gated.iter().map(workload)) {
@@ -181,7 +182,7 @@ impl Contest {
         self.winner.or(closest).unwrap_or(self.entrants[0])
     }
 
-    /// Records the winner, and the entrants that might win in a longer run.
+    /// Records the winner, and the entrants that might win in a better run.
     fn award(&mut self, winner: &Entrant, entrants: &[Entrant]) {
         self.winner = Some(winner.index);
         self.decision = winner.decision();
@@ -199,10 +200,16 @@ impl Contest {
                 self.undecided_reason
                     .get_or_insert(UndecidedReason::ShortRun);
             }
-            let is_sustained = rival.run.outcome() == Outcome::Sustained;
-            let is_cheaper = rival.price_rank() < winner.price_rank();
-            if is_sustained && is_cheaper && rival.decision() == Decision::Undecided {
+            // A run that fell behind has no steady cost, so its interval stands for that.
+            let is_cheaper = if rival.run.outcome() == Outcome::Sustained {
+                rival.price_rank() < winner.price_rank()
+            } else {
+                is_same_client && commits_less
+            };
+            if is_cheaper && rival.decision() == Decision::Undecided {
                 self.undecided_rivals.push(rival.index);
+                self.decision = Decision::Undecided;
+                self.undecided_reason = self.undecided_reason.or(rival.undecided_reason());
             }
         }
     }

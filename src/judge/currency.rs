@@ -4,15 +4,12 @@
 use crate::cost::KafkaSide;
 use crate::judge::sweep::Sweep;
 use crate::spec::info::{Goals, RunInfo};
-use crate::spec::store::{StoreKind, model_in_header};
+use crate::spec::store::StoreKind;
 
 /// Whether no prices apply to a run's store, and no option asks for a bill. `server` is the store's
-/// `Server` header. If the store is a separate `s3mq serve` process, that header names its model.
+/// `Server` header.
 pub(crate) fn is_unpriced(info: &RunInfo, server: Option<&str>) -> bool {
-    let model = match &info.environment.store_model {
-        Some(model) => Some(model.name.as_str()),
-        None => server.and_then(model_in_header),
-    };
+    let model = info.model_name(server);
     let is_amazons = info.environment.store_traits.kind.is_aws()
         || model
             .and_then(StoreKind::of_model)

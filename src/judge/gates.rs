@@ -140,10 +140,12 @@ impl Experiment {
     }
 
     /// Whether every planned alternative has a result in a contest. A missing one might have won.
-    fn has_all_runs_of(&self, contest: &Contest) -> bool {
-        let variants = self.gated().map(|planned| &planned.variant);
-        let alternatives =
-            distinct(variants.filter(|variant| variant.workload() == contest.workload));
+    fn has_all_runs_of(&self, contest: &Contest, gated: &[GatedSweep<'_>]) -> bool {
+        let mut alternatives = distinct(self.gated().map(|planned| &planned.variant));
+        alternatives.retain(|variant| variant.workload() == contest.workload);
+        for reference in gated.iter().filter(|other| !other.sweep.carries_topic()) {
+            alternatives.retain(|&variant| *variant != reference.planned.variant);
+        }
         contest.entrants.len() >= alternatives.len()
     }
 }
@@ -172,6 +174,7 @@ fn has_better_alternative(gated: &[GatedSweep<'_>], variant: &Variant, rate: Rat
     let own = decision_on(gated, variant, rate);
     gated
         .iter()
+        .filter(|other| other.sweep.carries_topic())
         .map(|other| &other.planned.variant)
         .filter(|other| other.workload() == variant.workload())
         .any(|other| decision_on(gated, other, rate) > own)
@@ -193,23 +196,26 @@ fn finished_contests(gated: &[GatedSweep<'_>]) -> Vec<Contest> {
 
 impl Conclusion {
     /// Checks the runs of a bench. Every run must meet `--assert`. It must also meet `--slo`,
-    /// unless an alternative does so at the same rate. A search has no checks, since it expects
-    /// some runs to fail. `place` follows the name of each run.
+    /// unless an alternative that carries the whole topic does so at the same rate. A search has
+    /// no checks, since it expects some runs to fail. `place` follows the name of each run.
     pub(super) fn add_gates(&mut self, experiment: &Experiment, place: &str) {
         if experiment.record.command != CommandKind::Bench {
             return;
         }
         let gated = experiment.gated_sweeps();
         let mut failed = finished_contests(&gated);
-        failed.retain(|contest| contest.winner.is_none() && experiment.has_all_runs_of(contest));
+        failed.retain(|contest| {
+            contest.winner.is_none() && experiment.has_all_runs_of(contest, &gated)
+        });
         self.has_failing_rate |= !failed.is_empty();
 
         for GatedSweep { planned, sweep } in &gated {
             let workload = planned.variant.workload();
             for run in sweep.finished.iter() {
-                let lacks_winner = failed
-                    .iter()
-                    .any(|contest| contest.rate == run.rate() && contest.workload == workload);
+                let lacks_winner = sweep.carries_topic()
+                    && failed
+                        .iter()
+                        .any(|contest| contest.rate == run.rate() && contest.workload == workload);
                 let required = if lacks_winner {
                     &run.objective
                 } else {

@@ -225,8 +225,10 @@ impl ResultSet {
                     sweep.is_named_by_interval = true;
                 }
             }
-            Kind::Variants if are_candidates(&sweeps) => arrange_candidates(&mut sweeps),
             Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
+        }
+        if matches!(kind, Kind::Variants | Kind::Transports) && are_candidates(&sweeps) {
+            arrange_candidates(&mut sweeps);
         }
         assign_families(&mut sweeps, &kind);
         Self::concluded(kind, sweeps, sets)
@@ -352,12 +354,11 @@ fn arrange_transports(sweeps: &mut [Sweep]) {
 /// Names each sweep after its client or Kafka, followed by what else was varied. All of them show
 /// dollars, since the choice among them depends on those.
 fn arrange_candidates(sweeps: &mut [Sweep]) {
-    let has_both_clients = has_aging_client(sweeps) && !has_only_aging_client(sweeps);
     for sweep in sweeps {
         let run = sweep.first();
-        let mut name = run.subject().trim_start_matches("the ").to_owned();
-        if has_both_clients && run.measured.has_store() {
-            name = format!("{} on {}", run.measured.client, run.label());
+        let mut name = run.system();
+        if run.measured.has_store() && sweep.carries_topic() {
+            name += &format!(" on {}", run.name());
         }
         let others = sweep.variant.without(CLIENT).without(TRANSPORT);
         sweep.name = others.qualify(&name);

@@ -75,10 +75,12 @@ impl Run {
         }
         let mut apart_from_cost = objective.clone();
         apart_from_cost.retain(|limit| limit.max_usd().is_none());
+        let commit_wait_seconds = info.commit_wait_seconds(measured.rate);
+        let assess = |conditions| Assessment::new(conditions, &measured, commit_wait_seconds);
         Self {
-            verdict: Assessment::new(&[], &measured).verdict(),
-            assessment: Assessment::new(&objective, &measured),
-            passes_apart_from_cost: Assessment::new(&apart_from_cost, &measured).passes(),
+            verdict: assess(&[]).verdict(),
+            assessment: assess(&objective),
+            passes_apart_from_cost: assess(&apart_from_cost).passes(),
             cost: MonthlyCost::of_run(&measured),
             deployment: Deployment::new(&info),
             kafka_side: KafkaSide::new(&info).counted_in(&measured),
@@ -108,6 +110,13 @@ impl Run {
 
     pub(crate) fn rate(&self) -> Rate {
         self.measured.rate
+    }
+
+    /// Whether the latency was measured on another store than the one that has the run's prices.
+    pub(crate) fn is_measured_elsewhere(&self) -> bool {
+        let deployment = &self.deployment;
+        self.measured.has_store()
+            && (!deployment.is_on_priced_store || deployment.is_on_test_server)
     }
 
     /// The stored outcome, which is finer than the verdict but knows no doubt.

@@ -61,7 +61,9 @@ impl Sweep {
         let judge = |result: &RunResult| Run::new(result.clone(), &goals);
         let mut sweep = Self::new(stored.rates.iter().map(judge).collect());
         sweep.directory.clone_from(&stored.directory);
-        sweep.finished = stored.finished.iter().map(judge).collect();
+        if stored.has_interrupted_run {
+            sweep.finished = stored.finished.iter().map(judge).collect();
+        }
         sweep.notes.clone_from(&stored.notes);
         sweep.capacity = Search::replay(&stored.attempts);
         sweep
@@ -108,6 +110,11 @@ impl Sweep {
     /// The settings of the lowest rate.
     pub(crate) fn info(&self) -> &RunInfo {
         &self.rates[0].info
+    }
+
+    /// A sweep that leaves out a part of the topic is shown only for reference.
+    pub(crate) fn carries_topic(&self) -> bool {
+        self.info().spec.left_out().is_empty()
     }
 
     pub(crate) fn objective(&self) -> &[Assertion] {

@@ -1,10 +1,10 @@
 //! What sentences call a run's store, its prices and its settings.
 
 use super::run::Run;
-use crate::spec::TransportKind;
 use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
+use crate::spec::store::StoreKind;
 use crate::spec::variant::GROUP_COMMIT;
 
 impl Run {
@@ -30,14 +30,36 @@ impl Run {
 
     /// The name of the store, or "Kafka", for use within a sentence.
     pub(crate) fn name(&self) -> &'static str {
-        match self.measured.transport {
-            TransportKind::Delta => self
-                .info
-                .environment
-                .store_traits
-                .kind
-                .name(self.measured.producer.store_server.as_deref()),
-            TransportKind::Kafka => "Kafka",
+        if !self.measured.has_store() {
+            return "Kafka";
+        }
+        let header = self.measured.producer.store_server.as_deref();
+        let traits = self.info.environment.store_traits;
+        if !traits.is_simulated() {
+            return traits.kind.name(header);
+        }
+        match self.info.model_name(header).and_then(StoreKind::of_model) {
+            Some(StoreKind::Aws) => "simulated S3",
+            Some(StoreKind::Express) => "simulated S3 Express",
+            _ => "the simulated store",
+        }
+    }
+
+    /// The name of the store that has the run's prices.
+    pub(crate) fn priced_store(&self) -> &str {
+        match self.deployment.priced_store {
+            Some(store) => store.name(None),
+            None if self.is_measured_elsewhere() => self.price_list(),
+            None => self.name(),
+        }
+    }
+
+    /// The name of the client, or "Kafka".
+    pub(crate) fn system(&self) -> String {
+        if self.measured.has_store() {
+            self.measured.client.to_string()
+        } else {
+            self.name().to_owned()
         }
     }
 
@@ -66,7 +88,8 @@ impl Run {
                 brokers => format!("{name} with {brokers} brokers"),
             };
         }
-        if self.info.environment.store_traits.is_on_loopback {
+        let traits = self.info.environment.store_traits;
+        if traits.is_on_loopback && !traits.is_simulated() {
             return format!("{name} over loopback");
         }
         match &self.info.price_basis.region {

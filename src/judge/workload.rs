@@ -1,101 +1,113 @@
 //! The settings that every answer states, because its figures mean nothing without them: the size
 //! of the messages, how long they are batched, and the client.
 
+use crate::base::amounts::listed;
 use crate::base::units::grouped;
 use crate::judge::words::interval_name;
 use crate::spec::info::RunInfo;
-use crate::spec::options::CommitInterval;
+use crate::spec::kafka::KafkaInfo;
 use crate::spec::variant::distinct;
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Workload {
-    /// The mean size of a message, or of a row's JSON.
-    bytes: u64,
-    is_rows: bool,
-    /// The commit interval; `None` for Kafka.
-    interval: Option<CommitInterval>,
-    has_group_commit: bool,
-    /// The client's name, with its version if it is another project's; `None` for Kafka.
-    client: Option<String>,
-    checkpoint_interval: u64,
-    /// The `linger.ms` of Kafka's client; `None` for Delta.
-    linger_ms: Option<String>,
+/// The messages of these runs, as a clause. It goes on with the settings if all runs had the same
+/// system: `messages of 100 bytes, commit interval 200 ms, client s3mq`.
+pub(crate) fn workload_clause(runs: &[&RunInfo]) -> String {
+    let mut parts = vec![messages(runs)];
+    if let [same] = &by_system(runs)[..] {
+        parts.extend(settings(same));
+        let clients = same.iter().filter_map(|run| run.client_with_version());
+        parts.extend(one_or_two(clients).map(|client| format!("client {client}")));
+    }
+    parts.join(", ")
 }
 
-impl Workload {
-    pub(crate) fn new(info: &RunInfo) -> Self {
-        let mut workload = Self {
-            bytes: info.mean_message_bytes().round() as u64,
-            is_rows: info.spec.rows().is_some(),
-            has_group_commit: info.spec.has_group_commit(),
-            client: info.client_with_version(),
-            checkpoint_interval: info.spec.checkpoint_interval(),
-            ..Self::default()
-        };
-        match info.spec.kafka() {
-            Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
-            None => workload.interval = Some(info.spec.commit_interval()),
-        }
-        workload
+/// The messages and the settings of a plan, which is always for s3mq's own client.
+pub(crate) fn planned_workload_clause(info: &RunInfo) -> String {
+    let mut parts = vec![messages(&[info])];
+    parts.extend(settings(&[info]));
+    parts.join(", ")
+}
+
+/// A clause for each of several systems, such as `s3mq: commit interval 600 ms, with group commit`.
+pub(crate) fn settings_of_each_system(runs: &[&RunInfo]) -> Vec<String> {
+    let systems = by_system(runs);
+    if systems.len() == 1 {
+        return Vec::new();
     }
-
-    /// The workload of a plan, which is always for s3mq's own client and so doesn't name it.
-    pub(crate) fn planned(info: &RunInfo) -> Self {
-        Self {
-            client: None,
-            ..Self::new(info)
-        }
+    let mut clauses = Vec::new();
+    for same in systems {
+        let clients = same.iter().filter_map(|run| run.client_with_version());
+        let name = one_or_two(clients).unwrap_or("Kafka".to_owned());
+        clauses.push(format!("{name}: {}", settings(&same).join(", ")));
     }
+    clauses
+}
 
-    /// Describes the workloads of the compared runs in one clause, such as
-    /// `messages of 100 bytes, commit interval 200 ms, client s3mq`.
-    pub(crate) fn in_words(sides: &[Self]) -> String {
-        let are_rows = sides.iter().all(|side| side.is_rows);
-        let sizes = sides.iter().map(|side| grouped(side.bytes));
-        let mut clause = match one_or_two(sizes) {
-            Some(size) if are_rows => format!("rows of {size} bytes as JSON"),
-            Some(size) => format!("messages of {size} bytes"),
-            None if are_rows => "rows of several sizes".to_owned(),
-            None => "messages of several sizes".to_owned(),
-        };
+fn by_system<'a>(runs: &[&'a RunInfo]) -> Vec<Vec<&'a RunInfo>> {
+    let mut systems = Vec::new();
+    for client in distinct(runs.iter().map(|run| run.spec.client())) {
+        let same = runs.iter().filter(|run| run.spec.client() == client);
+        systems.push(same.copied().collect());
+    }
+    systems
+}
 
-        let intervals = sides.iter().filter_map(|side| side.interval);
-        if let Some(interval) = one_or_two(intervals.map(interval_name)) {
-            clause += &format!(", commit interval {interval}");
-        }
-        // A bench may have turned group commit on by itself.
-        let on_stores = sides.iter().filter(|side| side.interval.is_some());
-        match distinct(on_stores.map(|side| side.has_group_commit))[..] {
-            [true] => clause += ", with group commit",
-            [_, _] => clause += ", partly with group commit",
-            _ => {}
-        }
-        let clients = sides.iter().filter_map(|side| side.client.clone());
-        if let Some(client) = one_or_two(clients) {
-            clause += &format!(", client {client}");
-        }
-        if let Some(intervals) = checkpoint_intervals_of_two_clients(sides) {
-            clause += &format!(", a checkpoint every {intervals} versions");
-        }
-
-        let lingers = sides.iter().filter_map(|side| side.linger_ms.clone());
-        if let Some(linger_ms) = one_or_two(lingers) {
-            clause += &format!(", Kafka's linger {linger_ms} ms");
-        }
-        clause
+fn messages(runs: &[&RunInfo]) -> String {
+    let are_rows = runs.iter().all(|run| run.spec.rows().is_some());
+    let sizes = runs
+        .iter()
+        .map(|run| grouped(run.mean_message_bytes().round() as u64));
+    match one_or_two(sizes) {
+        Some(size) if are_rows => format!("rows of {size} bytes as JSON"),
+        Some(size) => format!("messages of {size} bytes"),
+        None if are_rows => "rows of several sizes".to_owned(),
+        None => "messages of several sizes".to_owned(),
     }
 }
 
-/// The checkpoint intervals of two clients, in the clients' order; `None` unless they differ.
-fn checkpoint_intervals_of_two_clients(sides: &[Workload]) -> Option<String> {
-    let on_stores = sides.iter().filter(|side| side.client.is_some());
-    let pairs = on_stores.map(|side| (&side.client, side.checkpoint_interval));
-    match distinct(pairs)[..] {
-        [(one, first), (other, second)] if one != other && first != second => {
-            Some(format!("{} or {}", grouped(first), grouped(second)))
-        }
-        _ => None,
+/// The settings of runs that all had the same system, as phrases.
+fn settings(runs: &[&RunInfo]) -> Vec<String> {
+    let clusters: Vec<_> = runs.iter().filter_map(|run| run.spec.kafka()).collect();
+    if !clusters.is_empty() {
+        return settings_of_kafka(&clusters);
     }
+
+    let intervals = runs
+        .iter()
+        .map(|run| interval_name(run.spec.commit_interval()));
+    let mut phrases = vec![match one_or_two(intervals) {
+        Some(interval) => format!("commit interval {interval}"),
+        None => "several commit intervals".to_owned(),
+    }];
+    // A bench may have turned group commit on by itself.
+    match distinct(runs.iter().map(|run| run.spec.has_group_commit()))[..] {
+        [true] => phrases.push("with group commit".to_owned()),
+        [_, _] => phrases.push("partly with group commit".to_owned()),
+        _ => {}
+    }
+    let left_out = distinct(runs.iter().flat_map(|run| run.spec.left_out()));
+    if !left_out.is_empty() {
+        let names: Vec<_> = left_out.iter().map(ToString::to_string).collect();
+        phrases.push(format!("without {}", listed(&names)));
+    }
+    phrases
+}
+
+fn settings_of_kafka(clusters: &[&KafkaInfo]) -> Vec<String> {
+    let mut phrases = Vec::new();
+    let lingers = clusters
+        .iter()
+        .filter_map(|cluster| cluster.settings.get("linger.ms").cloned());
+    phrases.extend(one_or_two(lingers).map(|ms| format!("linger {ms} ms")));
+    if clusters.iter().all(|cluster| cluster.codec().is_some()) {
+        let codecs = clusters
+            .iter()
+            .filter_map(|cluster| cluster.codec().cloned());
+        phrases.extend(one_or_two(codecs));
+    }
+    phrases.extend(one_or_two(
+        clusters.iter().map(|cluster| cluster.durability.clone()),
+    ));
+    phrases
 }
 
 /// Joins the distinct values with "or". Returns `None` if there are none, or more than two. Longer
@@ -113,18 +125,18 @@ mod tests {
     #[test]
     fn no_side_is_given_the_settings_of_another() {
         let [a, b, c] = [(777, "130"), (1_000, "auto"), (20, "130")].map(|(size, interval)| {
-            Workload::new(&info_of(&format!(
+            info_of(&format!(
                 "--message-size {size} --autocommit-duration-ms {interval}"
-            )))
+            ))
         });
         assert_eq!(
-            Workload::in_words(&[a.clone(), a.clone()]),
+            workload_clause(&[&a, &a]),
             "messages of 777 bytes, commit interval 130 ms, client s3mq"
         );
         assert_eq!(
-            Workload::in_words(&[a.clone(), b.clone()]),
+            workload_clause(&[&a, &b]),
             "messages of 777 or 1,000 bytes, commit interval 130 ms or auto, client s3mq"
         );
-        assert!(Workload::in_words(&[a, b, c]).starts_with("messages of several sizes"));
+        assert!(workload_clause(&[&a, &b, &c]).starts_with("messages of several sizes"));
     }
 }

@@ -22,9 +22,10 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     further_points.push(answer.measured.clone());
     further_points.extend(settings_lines(results));
 
-    let headline = format!("{} {}", answer.mark(), answer.headline());
+    let headline = format!("{} {}", answer.mark(), answer.heading());
     let answer_table = table(&answer.table.headings(), &answer.table.rows);
-    let text = document(&headline, &[answer_table, list(&main_points)]);
+    let subheading = as_paragraph(escaped(&answer.subheading()));
+    let text = document(&headline, &[subheading, answer_table, list(&main_points)]);
 
     let mut blocks = Vec::new();
     for section in baseline_sections(results) {

@@ -16,7 +16,7 @@ use crate::spec::RunSpec;
 use crate::spec::kafka::{KafkaBatches, codec_name};
 use crate::spec::options::{CommitInterval, DeadlineArgs};
 use crate::spec::prices::{KafkaPrices, Prices};
-use crate::spec::store::{StoreKind, StoreTraits};
+use crate::spec::store::{StoreKind, StoreTraits, model_in_header};
 use crate::spec::variant::Variant;
 use crate::spec::workload::{KeyProfile, KeyStats, MAX_BATCH_BYTES};
 use s3mq_queue::DataCompression;
@@ -257,6 +257,15 @@ impl RunInfo {
         reasons
     }
 
+    /// The name of the store's latency model. If the store is a separate `s3mq serve` process, its
+    /// `Server` header has that name.
+    pub(crate) fn model_name<'a>(&'a self, header: Option<&'a str>) -> Option<&'a str> {
+        match &self.environment.store_model {
+            Some(model) => Some(&model.name),
+            None => header.and_then(model_in_header),
+        }
+    }
+
     /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that
     /// is longer than the commit interval. Full files are committed before the interval is over, if
     /// the store is fast enough.
@@ -268,6 +277,13 @@ impl RunInfo {
             rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.spec.topic.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
+    }
+
+    /// The longest that a message waits for its commit at `rate`, on any machine. It is 0 if the
+    /// client has no fixed interval.
+    pub(crate) fn commit_wait_seconds(&self, rate: Rate) -> f64 {
+        let interval_ms = self.spec.commit_interval().ms().unwrap_or(0);
+        self.full_file_ms(rate).unwrap_or(interval_ms as f64) / 1e3
     }
 
     /// The client's name, with the version of the library if that is the client; `None` for Kafka.

@@ -121,6 +121,11 @@ impl StoreTraits {
         }
     }
 
+    /// Whether the store is s3mq's own server with a latency model.
+    pub(crate) fn is_simulated(self) -> bool {
+        self.kind == StoreKind::Embedded && self.is_modelled
+    }
+
     /// Adds the traits that the store's `Server` header reveals. The header has the form
     /// `PRODUCT/VERSION`. s3mq's own server or proxy appends a comment such as
     /// `(modelled: s3-express; faults injected)`.

@@ -234,11 +234,6 @@ impl RunSpec {
         }
     }
 
-    /// A candidate that doesn't carry the whole topic is shown only for reference.
-    pub(crate) fn carries_topic(&self) -> bool {
-        self.left_out().is_empty()
-    }
-
     /// The retention that the run's producers apply.
     pub(crate) fn retention(&self) -> Option<Seconds> {
         self.queue().and(self.topic.features.retention)

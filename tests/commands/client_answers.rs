@@ -77,10 +77,12 @@ fn report_on_both(edit: impl Fn(&mut Value)) -> Finished {
     copy_reference("delta", &command.path("results/client-s3mq"), |file| {
         as_variant(file, "client", "s3mq", "client-s3mq");
         file["run"]["retention_seconds"] = Value::Null;
+        set_cost(file, 2_000);
     });
     copy_reference("delta", &command.path("results/client-deltalake"), |file| {
         as_aged(file, 50);
         as_variant(file, "client", "deltalake", "client-deltalake");
+        set_cost(file, 3_000);
         edit(file);
     });
     command.run()
@@ -186,6 +188,26 @@ fn the_answer_says_which_clients_meet_the_objective() {
     for line in ["s3mq on MinIO: p99", "deltalake on MinIO: p99"] {
         both_meet.check(picture.contains(line), line);
     }
+}
+
+#[test]
+fn an_older_result_of_the_library_is_billed_for_the_topic_and_shown_for_reference() {
+    // Only the result of our client says that messages are kept for a day.
+    let command = s3mq("report results");
+    for client in ["s3mq", "deltalake"] {
+        let directory = format!("client-{client}");
+        copy_reference("delta", &command.path("results").join(&directory), |file| {
+            as_variant(file, "client", client, &directory);
+            if client == "deltalake" {
+                as_deltalake(file);
+                set_cost(file, 3_000);
+            }
+        });
+    }
+
+    let report = command.run();
+
+    snapshot!([lines_with(&report.exits(0).stdout, "deltalake")]);
 }
 
 #[test]

@@ -263,7 +263,7 @@ fn a_plan_needs_no_baseline_for_the_limits_of_a_file() {
 }
 
 /// The flags that the client `deltalake` refuses, each with a command that has it.
-const OWN_CLIENT: [(&str, &str); 18] = [
+const OWN_CLIENT: [(&str, &str); 17] = [
     ("bench", "--subscription s"),
     ("bench", "--group-commit=true"),
     ("bench", "--retention 1h"),

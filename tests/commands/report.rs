@@ -192,7 +192,7 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
     for words in ["MinIO: stored", "MinIO over loopback"] {
         report.check(page.contains(words), words);
     }
-    for legend in ["</svg>MinIO: ", "</svg>Kafka: "] {
+    for legend in ["</svg>s3mq on MinIO: ", "</svg>Kafka: "] {
         report.check(page.contains(legend), legend);
     }
     for wrong in [
@@ -201,7 +201,7 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
         "kafka: ",
         "S3: ",
         "broker: ",
-        r#"c1"></span>MinIO"#,
+        r#"c1"></span>s3mq"#,
         r#"c0"></span>Kafka"#,
     ] {
         report.check(!page.contains(wrong), wrong);

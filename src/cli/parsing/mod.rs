@@ -56,9 +56,11 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     let left_out = clients::fit_deltalake(&given, &file)?;
     given.dropped = dropped::dropped_settings(&given, &file);
     given.dropped.extend_from_slice(&variation.dropped);
-    given.dropped.extend(left_out);
 
-    for clause in given.dropped.iter().chain(&variation.replaced) {
+    // An answer names these settings by itself, so its record needs no clause for them.
+    let mut others = variation.replaced;
+    others.extend(left_out);
+    for clause in given.dropped.iter().chain(&others) {
         terminal::eprint_warning(clause);
     }
     mistakes::warn_of_misreadings(typed, &definition);

@@ -3,6 +3,9 @@
 use super::monthly::counted_usd;
 use crate::results::result::{FewerCommits, Outcome, StepReport};
 
+/// A smaller difference makes no bill cheaper.
+pub(in crate::cost) const CENT: f64 = 0.01;
+
 /// The number of data files that each producer must write for a reliable bill. A bill leaves out
 /// the run's first third, and a consumer begins to prefetch files only after five commits.
 pub(crate) const FILES_FOR_A_BILL: f64 = 15.0;
@@ -89,6 +92,13 @@ fn is_unexpectedly_uneven(step: &StepReport) -> bool {
 pub(crate) struct BillRange {
     pub(crate) lowest: f64,
     pub(crate) highest: f64,
+}
+
+impl BillRange {
+    /// Whether all of this range lies more than a cent below the `other`.
+    pub(crate) fn is_below(self, other: Self) -> bool {
+        self.highest + CENT < other.lowest
+    }
 }
 
 fn range_of_thirds(step: &StepReport) -> Option<BillRange> {

@@ -81,6 +81,15 @@ impl MonthlyCost {
         if self.doubts.is_empty() { "" } else { "~" }
     }
 
+    /// The words that follow the amount if it holds only at the pace of its run.
+    pub(crate) fn pace(&self) -> &'static str {
+        if self.is_at_run_pace {
+            " at this pace"
+        } else {
+            ""
+        }
+    }
+
     /// The range in which the real bill lies, if the doubts about a rough bill are set aside.
     pub(crate) fn likely(&self) -> BillRange {
         BillRange {
@@ -114,12 +123,7 @@ impl MonthlyCost {
 impl fmt::Display for MonthlyCost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let range = dollars_between(self.low_usd, self.high_usd());
-        let pace = if self.is_at_run_pace {
-            " at this pace"
-        } else {
-            ""
-        };
-        write!(f, "{}{range}{pace}", self.mark())
+        write!(f, "{}{range}{}", self.mark(), self.pace())
     }
 }
 

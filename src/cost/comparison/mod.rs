@@ -8,16 +8,20 @@ pub(super) mod batch_sizes;
 mod batching;
 pub(super) mod cluster;
 pub(super) mod kafka;
+pub(super) mod offer;
+pub(super) mod recommendation;
 
 use serde::Serialize;
 
 use self::kafka::{KafkaCost, KafkaSide};
+use self::offer::{Bills, Offer, Price};
+use self::recommendation::Recommendation;
+use super::bill::doubt::CENT;
 use super::{BillRange, PriceOrigin, PricedTraffic};
 use crate::base::amounts::rounded_usd;
 use crate::base::units::Seconds;
+use crate::spec::variant::Variant;
 
-/// A smaller difference makes no side cheaper.
-const CENT: f64 = 0.01;
 /// Kafka's default retention.
 const WEEK: Seconds = Seconds::whole(7 * 86_400);
 
@@ -68,6 +72,13 @@ impl CostComparison {
         if deployment.client.ages() {
             return Some(Obstacle::AgingClient);
         }
+        let on_test_server = deployment.is_on_test_server.then_some(Obstacle::TestServer);
+        self.obstacle_of_prices().or(on_test_server)
+    }
+
+    /// Why the two amounts aren't for the same real topic in the same place.
+    pub(crate) fn obstacle_of_prices(&self) -> Option<Obstacle> {
+        let deployment = &self.store.deployment;
         if deployment.price_origin() == PriceOrigin::OutsideAws && !self.kafka.is_described() {
             return Some(Obstacle::OutsideAws);
         }
@@ -79,10 +90,8 @@ impl CostComparison {
         {
             return Some(obstacle);
         }
-        if deployment.repeated_records(self.store.rate).is_some() {
-            return Some(Obstacle::RepeatedRecords);
-        }
-        deployment.is_on_test_server.then_some(Obstacle::TestServer)
+        let repetition = deployment.repeated_records(self.store.rate);
+        repetition.map(|_| Obstacle::RepeatedRecords)
     }
 
     /// Whether both amounts are for a real topic in the same place, so that they may be shown
@@ -103,9 +112,26 @@ impl CostComparison {
         self.is_fair() && self.lower_amount() != Cheaper::Store
     }
 
-    /// Whether the cheapest cluster costs less than the store, whatever the other cluster costs.
-    pub(crate) fn is_best_cluster_cheaper(&self) -> bool {
-        self.kafka_cost().range().lowest + CENT < self.store.cost.possible().lowest
+    /// What the prices alone recommend for the store's `variant`; `None` unless they name a side.
+    pub(crate) fn recommendation(&self, variant: &Variant) -> Option<Recommendation> {
+        if self.obstacle().is_some() {
+            return None;
+        }
+        let on_store = Offer {
+            id: 0,
+            variant: variant.clone(),
+            price: Price::of_store(self.store.clone()),
+            p99_seconds: 0.0,
+            is_measured_elsewhere: false,
+        };
+        let on_kafka = Offer {
+            id: 1,
+            variant: Variant::default(),
+            price: Price::of_kafka(self.kafka.clone(), self.store.rate),
+            ..on_store
+        };
+        let found = Recommendation::new(&[on_store, on_kafka], Bills::Possible)?;
+        (!found.take.is_by_speed).then_some(found)
     }
 
     /// The share of the store's machines at which the topic costs as much as on the cheapest cluster.
@@ -121,11 +147,11 @@ impl CostComparison {
     fn lower_amount(&self) -> Cheaper {
         let store = self.store.cost.possible();
         let kafka = self.kafka_cost().range();
-        if store.highest + CENT < kafka.lowest {
+        if store.is_below(kafka) {
             Cheaper::Store
         } else if self.break_even_share().is_some() {
             Cheaper::DependsOnShare
-        } else if kafka.highest + CENT < store.lowest {
+        } else if kafka.is_below(store) {
             Cheaper::Kafka
         } else if store.lowest <= kafka.lowest + CENT && kafka.highest <= store.highest + CENT {
             Cheaper::TooClose

@@ -64,11 +64,19 @@ impl OtherLimit {
         is_limited.then_some(Self::Harness)
     }
 
-    /// Whether a failure of this run leaves the objective undecided.
-    pub(super) fn excuses(self, outcome: Outcome) -> bool {
+    /// Whether a failure of `condition` leaves it undecided. No machine can be blamed for the
+    /// `commit_wait_seconds` that messages wait for their commit.
+    pub(super) fn excuses(
+        self,
+        condition: &Assertion,
+        outcome: Outcome,
+        commit_wait_seconds: f64,
+    ) -> bool {
+        let limit = condition.latency_limit();
+        let is_within_reach = limit.is_some_and(|limit| !limit.rules_out(commit_wait_seconds));
         match self {
             Self::Kafka => true,
-            Self::Harness => has_fallen_behind(outcome),
+            Self::Harness => has_fallen_behind(outcome) || is_within_reach,
             Self::Handlers => false,
         }
     }

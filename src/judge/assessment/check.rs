@@ -33,6 +33,7 @@ impl Check {
         condition: &Assertion,
         step: &StepReport,
         other_limit: Option<OtherLimit>,
+        commit_wait_seconds: f64,
     ) -> Self {
         let failure = condition.failure(step);
         let is_left_open_by_clocks = condition.is_left_open_by_clocks(step);
@@ -40,7 +41,9 @@ impl Check {
         let needs_longer_run = is_noisy || condition.lacks_messages(step);
 
         let fails = failure.is_some();
-        let excuse = other_limit.filter(|limit| fails && limit.excuses(step.verdict.outcome));
+        let outcome = step.verdict.outcome;
+        let excuse = other_limit
+            .filter(|limit| fails && limit.excuses(condition, outcome, commit_wait_seconds));
         let undecided_reason = if fails && step.is_lossy() {
             None
         } else if condition.is_about_cost() && step.client.ages() {

@@ -32,19 +32,24 @@ pub(crate) struct Assessment {
 
 impl Assessment {
     /// Only [`Run::new`](super::run::Run::new) calls this.
-    pub(super) fn new(objective: &[Assertion], step: &StepReport) -> Self {
+    pub(super) fn new(
+        objective: &[Assertion],
+        step: &StepReport,
+        commit_wait_seconds: f64,
+    ) -> Self {
         let other_limit = OtherLimit::find(objective, step);
+        let check = |condition| Check::new(condition, step, other_limit, commit_wait_seconds);
         let checks: Vec<_> = objective
             .iter()
             .filter(|condition| condition.applies_to(step.rate))
-            .map(|condition| Check::new(condition, step, other_limit))
+            .map(check)
             .collect();
         Self {
             outcome: step.verdict.outcome,
             causes: step.causes.clone(),
             other_limit,
             limiting_hash_share: limiting_hash_share(objective, step),
-            sustained: Check::new(&Assertion::SUSTAINED, step, other_limit),
+            sustained: check(&Assertion::SUSTAINED),
             doubts: doubt::doubts(step, &checks),
             checks,
         }
@@ -224,7 +229,7 @@ mod tests {
                 .map(|one| one.parse().unwrap())
                 .collect();
 
-            let assessment = Assessment::new(&conditions, step);
+            let assessment = Assessment::new(&conditions, step, 0.0);
 
             assert_eq!(assessment.decision(), decided, "{objective}");
             assert_eq!(assessment.passes(), passes, "{objective}");

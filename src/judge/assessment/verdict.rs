@@ -20,6 +20,7 @@ pub(crate) enum UndecidedReason {
     Clocks,
     ShortRun,
     RoughCost,
+    CloseCosts,
     FewRuns,
     DamagedRecord,
 }
@@ -50,6 +51,7 @@ impl UndecidedReason {
             Self::Clocks => "the hosts' clocks are too uncertain",
             Self::ShortRun => "the run is too short",
             Self::RoughCost => "the cost is too near its limit",
+            Self::CloseCosts => "the run is too short or uneven to rank the costs",
             Self::FewRuns => "there are too few runs",
             Self::DamagedRecord => "the command's record can't be read",
         }

@@ -66,6 +66,13 @@ impl Findings {
             *paragraph += &format!(" {ON_COST}");
         }
 
+        // The choice doesn't depend on a client that is shown only for reference.
+        if runs.iter().all(|run| !run.sweep.carries_topic())
+            && let Some(paragraph) = self.aging.take()
+        {
+            self.details.add(paragraph.trim_end_matches('.'));
+        }
+
         if runs.len() > 1 {
             for run in &runs {
                 let clause = aging_clause(run.step);

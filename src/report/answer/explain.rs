@@ -12,7 +12,7 @@ use crate::base::amounts::latency;
 use crate::base::system::machine::MachineLoad;
 use crate::base::units::grouped;
 use crate::cost::{CostDoubt, PricedTraffic};
-use crate::judge::assessment::{Decision, Doubt};
+use crate::judge::assessment::{Decision, Doubt, UndecidedReason};
 use crate::judge::contest::Contest;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
@@ -244,7 +244,7 @@ impl<'a> Focus<'a> {
 }
 
 impl Findings {
-    /// Adds a finding for each alternative that might win a contest in a longer run.
+    /// Adds a finding for each alternative that might win a contest in a better run.
     pub(super) fn add_rivals(&mut self, subject: &Subject, contest: &Contest, sweeps: &[Sweep]) {
         let name = |index: usize| sweeps[index].label().unwrap_or_default();
         if let Some(rival) = contest.rough_rival.map(name) {
@@ -261,11 +261,12 @@ impl Findings {
                 "cheaper"
             };
             let mut reason = format!("{} is {advantage}, and may meet the objective", name(index));
-            if let Some(run) = rival.run_at(contest.rate)
-                && !run.assessment.is_left_open_by_clocks()
-            {
-                reason += " in a longer run";
-            }
+            let run = rival.run_at(contest.rate);
+            reason += match run.and_then(|run| run.assessment.undecided_reason()) {
+                Some(UndecidedReason::ShortRun) => " in a longer run",
+                Some(UndecidedReason::SlowMachine) => " on a faster machine",
+                _ => "",
+            };
             self.reasons.add_about(subject.clone(), reason);
         }
     }

@@ -30,6 +30,8 @@ pub(super) struct Findings {
     pub(super) sweeps: Vec<String>,
     /// The sentences that continue the headline. The short answer shows all of them.
     pub(super) statements: Vec<String>,
+    /// The settings of each of several systems. The short answer gives each a line.
+    pub(super) settings: Vec<String>,
     /// The workload, and any reasons why the figures don't describe a real, healthy store. The
     /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
@@ -60,8 +62,8 @@ pub(super) enum Costs {
 /// The findings formatted as sentences, grouped by where they are shown.
 #[derive(Debug)]
 pub(crate) struct Sentences {
-    /// A paragraph each with the rest of the conclusion, the conditions, the caveats, and the
-    /// slowdown of a client that ages. All of them are always shown.
+    /// A paragraph each with the rest of the conclusion, a system's settings, the conditions, the
+    /// caveats, and the slowdown of a client that ages. All of them are always shown.
     pub(crate) caveats: Vec<String>,
     /// The other findings that matter most to the reader.
     pub(crate) remarks: Vec<String>,
@@ -97,9 +99,16 @@ impl Findings {
         }
         report_only.extend(self.details.sentences(&self.sweeps));
 
-        let mut caveats = Vec::new();
+        let mut caveats: Vec<_> = self
+            .settings
+            .iter()
+            .map(|clause| sentence(clause))
+            .collect();
         let conditions = self.conditions.sentences(&self.sweeps);
-        for paragraph in [&self.statements, &conditions, &brief_caveats] {
+        if !self.statements.is_empty() {
+            caveats.insert(0, self.statements.join(" "));
+        }
+        for paragraph in [&conditions, &brief_caveats] {
             if !paragraph.is_empty() {
                 caveats.push(paragraph.join(" "));
             }

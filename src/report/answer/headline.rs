@@ -18,6 +18,8 @@ const DAMAGED_RECORD: &str =
 
 pub(super) struct Headline {
     pub(super) text: String,
+    /// The length of the first sentence.
+    pub(super) heading_bytes: usize,
     /// The sentences that the headline has no room for.
     pub(super) overflow: Vec<String>,
 }
@@ -25,18 +27,41 @@ pub(super) struct Headline {
 impl Headline {
     pub(super) fn new(conclusion: &Conclusion, body: &Body) -> Self {
         let mut clauses = clauses(conclusion, body);
+        let reason_of_choice = conclusion
+            .choice
+            .as_ref()
+            .and_then(|choice| choice.undecided_reason);
         if let Some(first) = clauses.first_mut() {
             if let Some(partial) = partial_clause(conclusion) {
                 *first = format!("{partial}: {first}");
-            } else if let Some(reason) = conclusion.undecided_reason() {
+            } else if let Some(reason) = conclusion.undecided_reason()
+                && Some(reason) != reason_of_choice
+            {
                 *first = reason.qualify(first);
             }
         }
 
         let mut sentences: Vec<_> = clauses.iter().map(|clause| sentence(clause)).collect();
-        let overflow = sentences.split_off(sentences.len().min(MAX_SENTENCES));
+        let mut overflow = sentences.split_off(sentences.len().min(MAX_SENTENCES));
+        let mut lines = vec![sentences];
+        let recommendation: Vec<_> = body
+            .recommendation
+            .iter()
+            .map(|clause| sentence(clause))
+            .collect();
+        // A failed check or outdated figures must be read before any advice.
+        let is_lead_first = matches!(conclusion.statements().first(), Some(Statement::Lead));
+        if !is_lead_first || conclusion.is_outdated {
+            overflow.extend(recommendation);
+        } else if !recommendation.is_empty() {
+            lines.insert(0, recommendation);
+        }
+
+        let heading_bytes = lines[0].first().map_or(0, String::len);
+        let lines: Vec<_> = lines.iter().map(|line| line.join(" ")).collect();
         Self {
-            text: sentences.join(" "),
+            text: lines.join("\n"),
+            heading_bytes,
             overflow,
         }
     }

@@ -2,8 +2,8 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! No mark is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
-//! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `choice` adds which
-//! candidate to take, and `headline` then builds the headline. `explain` collects the findings
+//! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `choice` puts before it
+//! which candidate to take, and `headline` then builds the headline. `explain` collects the findings
 //! about a sweep, and `findings` chooses those that the short answer shows.
 
 pub(super) mod aging;
@@ -40,7 +40,7 @@ use crate::judge::assessment::Decision;
 use crate::judge::lead::{Lead, Theme};
 use crate::judge::result_set::{Kind, ResultSet};
 use crate::judge::sweep::Sweep;
-use crate::judge::workload::Workload;
+use crate::judge::workload::{settings_of_each_system, workload_clause};
 use crate::results::read_error::ReadError;
 use crate::spec::variant::distinct;
 use explain::Focus;
@@ -54,6 +54,7 @@ pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use figures::KeyFigure;
 pub(crate) use marks::{interval_in_words, marked_latency};
 pub(crate) use money::basis::cost_basis;
+pub(crate) use money::rows::bill_remark;
 pub(crate) use notes::notes;
 pub(crate) use plan::{PlanAnswer, PlannedRate};
 pub(crate) use table::{Content, Detail, Table};
@@ -68,8 +69,12 @@ const NO_POLLS: &str = "the higher amount includes an estimate of polling, since
 pub(crate) struct Answer {
     /// Whether the objective is met; `None` for a neutral answer, such as a ranking of sweeps.
     decision: Option<Decision>,
-    /// The verdict, without the symbol that `mark` returns.
+    /// The verdict, without the symbol that `mark` returns. A choice has a line of its own.
     headline: String,
+    /// The length of the headline's first sentence.
+    heading_bytes: usize,
+    /// Whether the choice is for Kafka.
+    takes_kafka: bool,
     pub(crate) table: Table,
     findings: Findings,
     /// The rate that the verdict is about.
@@ -84,6 +89,8 @@ pub(crate) struct Answer {
 /// What a kind of result contributes to its answer.
 #[derive(Default)]
 struct Body {
+    /// The clauses that say which candidate to take.
+    recommendation: Vec<String>,
     /// The conclusion's lead, as a clause.
     verdict: String,
     /// Further clauses for the headline, which hold whatever a check says.
@@ -105,12 +112,13 @@ impl ResultSet {
         let conclusion = &self.conclusion;
         let lead = conclusion.lead.ok_or(ReadError::NothingToAnswer)?;
         let mut body = self.body(lead).ok_or(ReadError::NothingToAnswer)?;
-        if let Some(choice) = &conclusion.choice {
-            body.add_pick(choice, &self.sweeps);
-        }
+        let has_costs = conclusion.choice.is_some() || body.findings.costs.is_some();
         self.add_common_findings(&mut body.findings);
+        if let Some(choice) = &conclusion.choice {
+            body.add_choice(choice, self);
+        }
         if let Some(run) = self.sweeps[lead.sweep].run_at(lead.rate)
-            && (conclusion.choice.is_some() || body.findings.costs.is_some())
+            && has_costs
             && let Some(clause) = other_store_clause(run)
         {
             body.findings.conditions.add(clause);
@@ -131,9 +139,12 @@ impl ResultSet {
         let statements = &mut body.findings.statements;
         statements.extend(headline.overflow);
         statements.extend(body.comparison.as_deref().map(sentence));
+        let taken = conclusion.picks().first().map(|&index| &self.sweeps[index]);
         Ok(Answer {
             decision: conclusion.decision(),
             headline: headline.text,
+            heading_bytes: headline.heading_bytes,
+            takes_kafka: taken.is_some_and(|sweep| !sweep.first().measured.has_store()),
             table,
             findings: body.findings,
             rate: lead.rate,
@@ -180,13 +191,9 @@ impl ResultSet {
             findings.add_capacity(sweep);
         }
 
-        let workloads: Vec<_> = sweeps
-            .iter()
-            .map(|sweep| Workload::new(sweep.info()))
-            .collect();
-        findings
-            .conditions
-            .add_first(Workload::in_words(&workloads));
+        let infos: Vec<_> = sweeps.iter().map(Sweep::info).collect();
+        findings.settings = settings_of_each_system(&infos);
+        findings.conditions.add_first(workload_clause(&infos));
         let variants = distinct(sweeps.iter().map(|sweep| &sweep.variant));
         if let [only] = variants.as_slice()
             && !only.workload().is_empty()
@@ -222,6 +229,18 @@ impl Answer {
         &self.headline
     }
 
+    /// The headline's first sentence, which is the heading of a report.
+    pub(crate) fn heading(&self) -> &str {
+        &self.headline[..self.heading_bytes]
+    }
+
+    /// The headline's other sentences.
+    pub(crate) fn subheading(&self) -> String {
+        self.headline[self.heading_bytes..]
+            .trim()
+            .replace('\n', " ")
+    }
+
     /// The symbol that stands before the headline.
     pub(crate) fn mark(&self) -> char {
         mark(self.decision)
@@ -229,10 +248,8 @@ impl Answer {
 
     /// Whether the store costs more than the broker, or may do so.
     pub(crate) fn costs_more(&self) -> bool {
-        self.findings
-            .costs
-            .as_ref()
-            .is_some_and(|finding| finding.costs.may_cost_more())
+        let mut compared = self.findings.costs.iter();
+        self.takes_kafka || compared.any(|finding| finding.costs.may_cost_more())
     }
 
     /// The tone of the headline. A met objective is no good news if the store may cost more than the
@@ -242,6 +259,11 @@ impl Answer {
             Decision::Met if self.costs_more() => None,
             decision => Some(Tone::of_decision(decision)),
         }
+    }
+
+    /// Whether the answer is about several of our client, the library and Kafka.
+    pub(crate) fn has_several_systems(&self) -> bool {
+        !self.findings.settings.is_empty()
     }
 
     pub(crate) fn sentences(&self) -> Sentences {

@@ -4,11 +4,11 @@ use super::aging::aging_paragraph;
 use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
 use super::finding_list::FindingList;
 use super::headline::caption_clauses;
-use super::wording::{place_and_duration, sentence};
+use super::wording::{paragraph, place_and_duration};
 use crate::base::amounts::counted;
 use crate::judge::result_set::ResultSet;
 use crate::judge::sweep::Sweep;
-use crate::judge::workload::Workload;
+use crate::judge::workload::{settings_of_each_system, workload_clause};
 use crate::spec::info::RunInfo;
 
 impl ResultSet {
@@ -69,13 +69,10 @@ fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
     conditions
 }
 
-/// A sentence on the messages. It adds the roles and the rate if all runs agree in them.
+/// Describes the messages and the settings. It adds the roles and the rate if all runs agree in them.
 fn workload(sweeps: &[Sweep]) -> String {
-    let workloads: Vec<_> = sweeps
-        .iter()
-        .map(|sweep| Workload::new(sweep.info()))
-        .collect();
-    let mut clause = Workload::in_words(&workloads);
+    let infos: Vec<_> = sweeps.iter().map(Sweep::info).collect();
+    let mut clause = workload_clause(&infos);
 
     let mut all_roles: Vec<_> = sweeps
         .iter()
@@ -94,7 +91,9 @@ fn workload(sweeps: &[Sweep]) -> String {
     if let [rate] = rates.as_slice() {
         clause += &format!("; {} messages/s", rate.grouped());
     }
-    sentence(&clause)
+    let mut clauses = vec![clause];
+    clauses.extend(settings_of_each_system(&infos));
+    paragraph(&clauses)
 }
 
 pub(super) fn roles_in_words(info: &RunInfo) -> String {

@@ -27,11 +27,10 @@ impl Body {
         Self {
             findings,
             verdict,
-            facts: Vec::new(),
-            comparison: None,
             figures: KeyFigure::of_rate(run),
             example_programs: ExamplePrograms::of_run(run),
             measured: place_and_duration(&[run]),
+            ..Self::default()
         }
     }
 }
@@ -175,7 +174,10 @@ mod tests {
         assert_says(
             &info,
             &[&late],
-            &["misses p99 < 100 ms", "limit: the bench itself stood still"],
+            &[
+                "may miss p99 < 100 ms",
+                "limit: the bench itself stood still",
+            ],
         );
     }
 

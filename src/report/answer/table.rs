@@ -1,12 +1,11 @@
 //! The one table of an answer.
 
 use super::Tone;
+use super::money::rows::{bill_remark, candidate_cost, cost_cell, unbilled_replicas};
 use crate::base::amounts::{latency, three_digits};
 use crate::base::measure::Percentiles;
 use crate::base::units::Rate;
-use crate::cost::KafkaCost;
 use crate::cost::Stored;
-use crate::judge::assessment::RunVerdict;
 use crate::judge::catch_up::CatchUp;
 use crate::judge::lead::Theme;
 use crate::judge::result_set::{Kind, ResultSet};
@@ -225,13 +224,17 @@ impl Table {
         table
     }
 
-    /// Builds a row for each rate of each sweep.
+    /// Builds a row for each rate of each sweep. The candidates to take come first, and those for
+    /// reference last.
     pub(super) fn of_results(results: &ResultSet) -> Self {
         let mut runs = Vec::new();
-        for sweep in &results.sweeps {
+        let picks = results.conclusion.picks();
+        let others = (0..results.sweeps.len()).filter(|index| !picks.contains(index));
+        for index in picks.iter().copied().chain(others) {
+            let sweep = &results.sweeps[index];
             runs.extend(sweep.runs().map(|run| (sweep, run)));
         }
-        runs.sort_by_key(|(_, run)| run.rate());
+        runs.sort_by_key(|(sweep, run)| (run.rate(), !sweep.carries_topic()));
 
         let columns = Columns::new(results, &runs);
         let mut rows = Vec::new();
@@ -273,7 +276,7 @@ struct Columns<'a> {
     kind: &'a Kind,
     /// Whether the rows are the candidates of a choice.
     has_candidates: bool,
-    /// Whether the verdicts may give way to the median, which a choice always shows.
+    /// Whether the verdicts may give way in a narrow table, since the objective tells as much.
     is_verdict_a_detail: bool,
     varied_names: Vec<&'a str>,
     /// Whether the bench has turned group commit on for some variants, without varying it.
@@ -326,14 +329,15 @@ impl<'a> Columns<'a> {
             kind: &results.kind,
             has_candidates,
             is_verdict_a_detail: has_candidates
-                && runs
+                && !runs
                     .iter()
-                    .all(|(_, run)| run.verdict == RunVerdict::Sustained),
+                    .any(|(_, run)| run.assessment.fails_despite_objective()),
             shows_group_commit: group_commits.len() > 1 && !varied_names.contains(&GROUP_COMMIT),
             varied_names,
-            shows_throughput: runs
-                .iter()
-                .any(|(sweep, _)| sweep.info().spec.topic.message.bytes() != STAMP_BYTES),
+            shows_throughput: !has_candidates
+                && runs
+                    .iter()
+                    .any(|(sweep, _)| sweep.info().spec.topic.message.bytes() != STAMP_BYTES),
             common_prices,
             has_several_rates: rates.len() > 1,
             shows_dollars: runs.iter().any(|(sweep, _)| sweep.first().shows_dollars),
@@ -347,7 +351,8 @@ impl<'a> Columns<'a> {
         let mut row = Row::default();
         match self.kind {
             Kind::Tuning => row.push_optional("commit interval", sweep.label.clone()),
-            Kind::Variants if !self.has_candidates => {
+            _ if self.has_candidates => row.push_words("", candidate_name(sweep, run)),
+            Kind::Variants => {
                 row.push_variant(&self.varied_names, &sweep.variant);
                 if self.shows_group_commit {
                     let is_on = sweep.info().spec.has_group_commit();
@@ -426,6 +431,15 @@ impl<'a> Columns<'a> {
     }
 }
 
+/// A candidate's name, with what sets its run apart from the topic or from its bill.
+fn candidate_name(sweep: &Sweep, run: &Run) -> String {
+    match unbilled_replicas(run) {
+        Some(replicas) => format!("{}, {replicas}", sweep.name),
+        None if sweep.carries_topic() => sweep.name.clone(),
+        None => format!("{}, for reference", sweep.name),
+    }
+}
+
 /// The percentiles that a run has measured, unless they are the default ones. Results don't record
 /// whether `--percentiles` was given, so only another list shows that the user chose it.
 fn chosen_percentiles(step: &StepReport) -> Vec<f64> {
@@ -486,42 +500,12 @@ fn clocks_cell(step: &StepReport) -> Option<String> {
     Some(format!("± {}", latency(seconds)))
 }
 
-/// The cost of a month. A rate that isn't sustained has no steady state, and so no cost.
-fn cost_cell(run: &Run) -> Option<String> {
-    if run.outcome() != Outcome::Sustained {
-        return None;
-    }
-    if !run.measured.has_store() {
-        return run.kafka_cost().map(|cost| cost.to_string());
-    }
-
-    Some(run.cost.to_string())
-}
-
-/// A candidate's cost of a month. It says if the latency was measured on another store.
-pub(super) fn candidate_cost(run: &Run) -> Option<String> {
-    let amount = cost_cell(run)?;
-    if run.measured.has_store() && !run.deployment.is_on_priced_store {
-        return Some(format!("{amount} if on {}", run.price_list()));
-    }
-    let is_given = matches!(run.kafka_cost(), Some(KafkaCost::Given(_)));
-    if !run.measured.has_store() && is_given && run.deployment.machines_usd() > 0.0 {
-        return Some(format!("{amount} for the topic's share"));
-    }
-    Some(amount + &prices_suffix(run))
-}
-
 /// Names the prices if they aren't those of the store that was measured, and says if the amount is
 /// for more than this topic.
 fn prices_suffix(run: &Run) -> String {
     let deployment = &run.deployment;
-    if !run.measured.has_store() {
-        String::new()
-    } else if deployment.machines_usd() > 0.0 {
-        " for all machines".to_owned()
-    } else if deployment.is_billed {
-        String::new()
-    } else {
-        format!(" at {} prices", run.price_list())
+    if run.measured.has_store() && !deployment.is_billed {
+        return format!(" at {} prices", run.price_list());
     }
+    bill_remark(run)
 }

@@ -1,7 +1,6 @@
 //! The answer that compares a store with Kafka.
 
 use super::explain::Focus;
-use super::findings::Findings;
 use super::wording::{place_and_duration, verb};
 use super::{Body, KeyFigure, NO_OBJECTIVE};
 use crate::judge::assessment::{Decision, RunVerdict};
@@ -19,7 +18,6 @@ impl Body {
 
         let findings = &mut body.findings;
         on_kafka.explain(findings);
-        add_differences(findings, &on_store, kafka);
         // `tune` refuses a client that ages.
         if store.highest_passed().is_none() && !on_store.shown.measured.client.ages() {
             findings
@@ -35,38 +33,6 @@ impl Body {
         body.measured = place_and_duration(&[on_store.shown, on_kafka.shown]);
         body.figures = KeyFigure::by_sweep(&[on_store, on_kafka]);
         Some(body)
-    }
-}
-
-/// Adds findings on how the store and Kafka differ in compression and durability.
-fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Sweep) {
-    let store = on_store.sweep;
-    let store_name = on_store.shown.name();
-
-    if store.first().deployment.messages.is_compressed()
-        != kafka.first().deployment.messages.is_compressed()
-    {
-        let name = if store.first().deployment.messages.is_compressed() {
-            store_name
-        } else {
-            "Kafka"
-        };
-        findings
-            .conditions
-            .add(format!("only {name}'s client compresses"));
-        findings.details.add(
-            "to compress on both sides, \
-             give --data-compression and --kafka-config compression.type",
-        );
-    }
-
-    if let Some(cluster) = kafka.info().spec.kafka() {
-        let differs = if cluster.is_durable { "" } else { " differs" };
-        findings.hints.add(format!(
-            "durability{differs}: {store_name} acknowledges what is stored and committed; \
-             Kafka has {}",
-            cluster.durability
-        ));
     }
 }
 

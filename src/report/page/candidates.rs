@@ -1,6 +1,6 @@
 //! The chart of a choice among clients and Kafka: the latency of each against its cost.
 
-use super::chart::{Chart, Line, Place, colour};
+use super::chart::{Chart, Line, Place, Quality, colour};
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, cost_limits, latency_limits};
 use super::pins::{PinRequest, add_pin};
@@ -8,28 +8,27 @@ use crate::base::amounts::dollars;
 use crate::base::units::Rate;
 use crate::cost::KafkaCost;
 use crate::judge::{Run, Sweep};
+use crate::report::answer::bill_remark;
 use crate::results::result::Outcome;
 
-/// A candidate's place on the axis of costs.
+/// An amount of a candidate on the axis of costs.
 struct Point {
     sweep_index: usize,
     usd: f64,
-    /// The candidate's name, with what its amount assumes.
-    name: String,
+    /// What tells this amount from the candidate's other one.
+    label: Option<String>,
 }
 
-/// Draws a point for each sweep that has a cost. `pick` is the index of the sweep to take.
-pub(super) fn cost_against_latency(curves: &Curves, rate: Rate, pick: Option<usize>) -> Chart {
+/// Draws each sweep that has a cost. Kafka has a point for each cluster on which it is estimated.
+/// `picks` has the index of the sweep to take, and then that for the other case.
+pub(super) fn cost_against_latency(curves: &Curves, rate: Rate, picks: &[usize]) -> Chart {
     let sweeps = curves.sweeps;
     let mut points = Vec::new();
     let mut left_out = Vec::new();
     for (sweep_index, sweep) in sweeps.iter().enumerate() {
-        match Point::new(sweep_index, sweep, rate) {
-            Some(point) => points.push(point),
-            None => left_out.push(format!(
-                "{} has no cost, since it didn't sustain the rate.",
-                sweep.name
-            )),
+        match Point::all_of(sweep_index, sweep, rate) {
+            Some(own) => points.extend(own),
+            None => left_out.push(format!("{} has no cost at this rate.", sweep.name)),
         }
     }
     points.sort_by(|a, b| a.usd.total_cmp(&b.usd));
@@ -56,16 +55,23 @@ pub(super) fn cost_against_latency(curves: &Curves, rate: Rate, pick: Option<usi
         limit.is_vertical = true;
         chart.limits.push(limit);
     }
-    for (place_index, point) in points.iter().enumerate() {
-        point.add_marker(&mut chart, curves, rate, place_index);
-        let is_chosen = pick == Some(point.sweep_index);
+    for sweep_index in 0..sweeps.len() {
+        add_markers(&mut chart, curves, rate, sweep_index, &points);
+    }
+    let mut advice: Vec<_> = picks.iter().zip(["take", "otherwise"]).collect();
+    for point in points {
+        let mut words = Vec::from_iter(point.label);
+        // Only a candidate's cheapest point carries the advice.
+        for (_, word) in advice.extract_if(.., |(index, _)| **index == point.sweep_index) {
+            words.insert(0, word.to_owned());
+        }
         let request = PinRequest {
             sweep_index: point.sweep_index,
             rate,
             x: point.usd,
-            is_chosen,
+            is_chosen: true,
             has_cost_axis: true,
-            label: None,
+            label: Some(words.join(": ")),
         };
         add_pin(&mut chart, curves, request);
     }
@@ -74,57 +80,71 @@ pub(super) fn cost_against_latency(curves: &Curves, rate: Rate, pick: Option<usi
 }
 
 impl Point {
-    /// Returns `None` unless the sweep has sustained the rate.
-    fn new(sweep_index: usize, sweep: &Sweep, rate: Rate) -> Option<Self> {
+    /// Returns `None` unless the sweep has sustained the rate, and has a cost.
+    fn all_of(sweep_index: usize, sweep: &Sweep, rate: Rate) -> Option<Vec<Self>> {
         let run = sweep.run_at(rate)?;
         if run.outcome() != Outcome::Sustained {
             return None;
         }
-        let mut name = sweep.name.clone();
-        let mut usd = run.cost.ranked_usd();
-        if run.measured.has_store() {
-            name += &assumptions_of_store(run);
-        } else {
-            let cost = run.kafka_cost()?;
-            usd = cost.range().lowest;
-            if let KafkaCost::Estimated(estimates) = &cost {
-                name += &format!(", {}, without machines", estimates.first()?.cluster.name);
-            }
-        }
-        Some(Self {
+        let point = |usd, label| Self {
             sweep_index,
             usd,
-            name,
-        })
-    }
-
-    /// Adds a line whose only value is at this point's place.
-    fn add_marker(&self, chart: &mut Chart, curves: &Curves, rate: Rate, place_index: usize) {
-        let mut series = Series::default();
-        for index in 0..chart.places.len() {
-            if index == place_index {
-                series.push(curves.main_reading(self.sweep_index, rate));
-            } else {
-                series.push_gap();
-            }
+            label,
+        };
+        if run.measured.has_store() {
+            return Some(vec![point(run.cost.ranked_usd(), None)]);
         }
-        let colour = colour(&curves.sweeps[self.sweep_index]);
-        let mut line = Line::solid(self.name.clone(), colour, series.latencies);
-        line.qualities[place_index] =
-            curves.quality(self.sweep_index, rate, curves.main_percentile);
-        chart.add_line_with_band(line, series.intervals);
+        Some(match run.kafka_cost()? {
+            KafkaCost::Given(usd) => vec![point(usd, None)],
+            KafkaCost::Estimated(costs) => costs
+                .iter()
+                .map(|cost| point(cost.usd_per_month, Some(cost.cluster.name.to_string())))
+                .collect(),
+        })
     }
 }
 
-fn assumptions_of_store(run: &Run) -> String {
-    let mut text = String::new();
-    if run.deployment.machines_usd() > 0.0 {
-        text += ", all machines";
-    } else if !run.deployment.is_billed {
-        text += &format!(", at {} prices", run.price_list());
+/// Adds a line whose only values are at the places of one sweep's points.
+fn add_markers(
+    chart: &mut Chart,
+    curves: &Curves,
+    rate: Rate,
+    sweep_index: usize,
+    points: &[Point],
+) {
+    let sweep = &curves.sweeps[sweep_index];
+    let Some(run) = sweep.run_at(rate) else {
+        return;
+    };
+    let mut series = Series::default();
+    let mut qualities = Vec::new();
+    for point in points {
+        if point.sweep_index == sweep_index {
+            series.push(curves.main_reading(sweep_index, rate));
+            qualities.push(curves.quality(sweep_index, rate, curves.main_percentile));
+        } else {
+            series.push_gap();
+            qualities.push(Quality::Firm);
+        }
     }
-    if run.measured.client.ages() {
-        text += ", at this pace";
+    let mut line = Line::solid(legend_name(sweep, run), colour(sweep), series.latencies);
+    line.qualities = qualities;
+    chart.add_line_with_band(line, series.intervals);
+}
+
+/// A candidate's name, with what its amount assumes.
+fn legend_name(sweep: &Sweep, run: &Run) -> String {
+    let mut name = sweep.name.clone();
+    if !sweep.carries_topic() {
+        name += ", for reference";
     }
-    text
+    let mut assumptions = run.cost.pace().to_owned();
+    if !run.measured.has_store() && run.info.pricing.broker_usd_per_month.is_none() {
+        assumptions += " without machines";
+    }
+    assumptions += &bill_remark(run);
+    if !assumptions.is_empty() {
+        name += &format!(" (cost{assumptions})");
+    }
+    name
 }

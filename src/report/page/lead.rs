@@ -44,9 +44,12 @@ impl LeadKind {
     pub(super) fn chart(self, results: &ResultSet, answer: &Answer, curves: &Curves) -> Chart {
         let rate = answer.rate;
         match self {
-            Self::OverRates => over_rates(curves, answer),
+            Self::OverRates => {
+                let has_choice = results.conclusion.choice.is_some();
+                over_rates(curves, (has_choice || !answer.costs_more()).then_some(rate))
+            }
             Self::OverCost => trade_off(curves, rate, results.conclusion.winner()),
-            Self::ByCandidate => cost_against_latency(curves, rate, results.conclusion.pick()),
+            Self::ByCandidate => cost_against_latency(curves, rate, &results.conclusion.picks()),
             Self::ByRun => by_run(curves, rate),
             Self::ByVariant => latency_over_option(curves, rate),
             Self::OverTime => over_time(curves.sweeps, rate),
@@ -65,7 +68,8 @@ fn is_single_unsteady_run(curves: &Curves, rate: Rate) -> bool {
     !is_sustained || curves.main_reading(0, rate).ms.is_none()
 }
 
-fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
+/// Marks the runs that meet the objective at the `chosen` rate.
+fn over_rates(curves: &Curves, chosen: Option<Rate>) -> Chart {
     let mut chart = latency_over_rates(curves);
     for (sweep_index, sweep) in curves.sweeps.iter().enumerate() {
         for run in sweep.runs() {
@@ -74,7 +78,7 @@ fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
                 sweep_index,
                 rate: run.rate(),
                 x: run.rate().per_second(),
-                is_chosen: run.rate() == answer.rate && !answer.costs_more(),
+                is_chosen: chosen == Some(run.rate()),
                 label: None,
             };
             add_pin(&mut chart, curves, request);

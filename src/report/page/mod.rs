@@ -72,7 +72,7 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            (head(answer.headline()))
+            (head(answer.heading()))
             body {
                 header { (opening::opening(results, answer, &lead_chart.draw(&caption))) }
                 main {

@@ -47,6 +47,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Html {
         .filter_map(|sweep| sweep.first().measured.producer.store_server.as_ref())
         .filter(|server| !answer.measured.contains(server.as_str()))
         .collect();
+    let subheading = answer.subheading();
     html! {
         div.verdict.(answer.tone().map(<&str>::from).unwrap_or_default()) {
             p.about {
@@ -56,7 +57,10 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Html {
                 }
                 " · " (answer.measured)
             }
-            h1 data-mark=(answer.mark()) { (prose(answer.headline())) }
+            h1 data-mark=(answer.mark()) { (prose(answer.heading())) }
+            @if !subheading.is_empty() {
+                p.subheading { (prose(&subheading)) }
+            }
         }
     }
 }

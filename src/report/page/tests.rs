@@ -50,7 +50,12 @@ fn a_picture_has_both_percentiles_of_each_side_and_says_what_was_measured() {
     let lines = between(&svg, "data-name=\"", "\"");
     assert_eq!(
         lines,
-        ["Kafka: p99", "Kafka: p50", "MinIO: p99", "MinIO: p50"]
+        [
+            "Kafka: p99",
+            "Kafka: p50",
+            "s3mq on MinIO: p99",
+            "s3mq on MinIO: p50"
+        ]
     );
     assert_has(
         &svg,
@@ -118,8 +123,8 @@ fn a_picture_says_what_makes_its_figures_doubtful() {
     judge_again(&mut rates[2]);
     let phrases = [
         "Partial",
-        "grows: 10,000/s (MinIO)",
-        "limit: 250,000/s (MinIO)",
+        "grows: 10,000/s (s3mq on MinIO)",
+        "limit: 250,000/s (s3mq on MinIO)",
         "not fully optimized",
     ];
     assert_has(&picture_of(&results), &phrases);

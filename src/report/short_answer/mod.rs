@@ -14,7 +14,11 @@ use crate::report::answer::{Answer, PlanAnswer, Table, Tone};
 
 /// The limits of a short answer, without the rows of its table and the line on CSV files.
 const MAX_LINES: usize = 12;
+/// Each of several systems has a line of settings, and the choice among them takes room too.
+const MAX_LINES_OF_SEVERAL_SYSTEMS: usize = 15;
 const MAX_COLUMNS: usize = 100;
+/// A shorter cut would make a name harder to read, and save hardly any room.
+const MIN_CUT_CHARS: usize = 12;
 
 /// The width of sentences on standard output.
 pub(super) fn text_width() -> usize {
@@ -49,14 +53,18 @@ fn csv_line(results: &ResultSet) -> Option<String> {
 }
 
 fn render(answer: &Answer, files: &[String], width: usize) -> Styled {
-    let verdict = format!("{} {}", answer.mark(), answer.headline());
+    let verdict = format!(
+        "{} {}",
+        answer.mark(),
+        answer.headline().replace('\n', "\n  ")
+    );
     let sentences = answer.sentences();
     let caveats = sentences.caveats;
 
     // Remarks are dropped from the end until the answer is short enough, which is needed when much
     // has gone wrong. The report still shows all remarks.
     let mut remarks = sentences.remarks;
-    while !remarks.is_empty() && !is_short(&verdict, &caveats, &remarks) {
+    while !remarks.is_empty() && count_lines(&verdict, &caveats, &remarks) > max_lines(answer) {
         remarks.pop();
     }
 
@@ -103,14 +111,22 @@ fn lay_out(headline: Styled, table: &Table, closing_lines: &[String], width: usi
     Styled::join(&paragraphs, "\n\n")
 }
 
-/// Whether these sentences keep within the limits of a short answer. The blank lines around the
-/// table and the line with the report's path count too.
-fn is_short(verdict: &str, caveats: &[String], remarks: &[String]) -> bool {
+fn max_lines(answer: &Answer) -> usize {
+    if answer.has_several_systems() {
+        MAX_LINES_OF_SEVERAL_SYSTEMS
+    } else {
+        MAX_LINES
+    }
+}
+
+/// The lines of these sentences in a short answer. The blank lines around the table and the line
+/// with the report's path count too.
+fn count_lines(verdict: &str, caveats: &[String], remarks: &[String]) -> usize {
     let mut sentences = vec![verdict.to_owned()];
     sentences.extend_from_slice(caveats);
     sentences.extend_from_slice(remarks);
     let text = wrapped(&sentences.join("\n"), MAX_COLUMNS) + "\n\n\nReport: FILE";
-    text.lines().count() <= MAX_LINES
+    text.lines().count()
 }
 
 fn table_lines(table: &Table, max_width: usize) -> Vec<Styled> {
@@ -121,7 +137,10 @@ fn table_lines(table: &Table, max_width: usize) -> Vec<Styled> {
             cells.push(with_colour(&row[index], tones[index]));
         }
         if index == 0 {
-            cells = cells.iter().map(|name| name.map(shortened)).collect();
+            let cut_chars = chars_to_cut(table);
+            for name in &mut cells[1..] {
+                *name = name.map(|name| shortened(name, cut_chars));
+            }
         }
         columns.push(TextColumn {
             cells,
@@ -137,13 +156,31 @@ fn table_lines(table: &Table, max_width: usize) -> Vec<Styled> {
     layout.render(&columns).lines
 }
 
-/// Replaces the beginning of a name that is too long with `…`.
-fn shortened(name: &str) -> String {
-    let length = name.chars().count();
-    if length <= MAX_NAME_CHARS {
+/// How many characters the names in the first column lose at their beginning, to become short
+/// enough. They lose only what all of them share, since the rest tells them apart.
+fn chars_to_cut(table: &Table) -> usize {
+    let names: Vec<Vec<char>> = table
+        .rows
+        .iter()
+        .map(|row| row[0].chars().collect())
+        .collect();
+    let longest = names.iter().map(Vec::len).max().unwrap_or(0);
+    if longest <= MAX_NAME_CHARS {
+        return 0;
+    }
+    let is_shared = |&index: &usize| {
+        names
+            .iter()
+            .all(|name| name.get(index) == names[0].get(index))
+    };
+    // The mark of the cut takes one character.
+    (0..=longest - MAX_NAME_CHARS).take_while(is_shared).count()
+}
+
+fn shortened(name: &str, cut_chars: usize) -> String {
+    if cut_chars < MIN_CUT_CHARS {
         return name.to_owned();
     }
-    let kept_chars = MAX_NAME_CHARS - 1;
-    let end: String = name.chars().skip(length - kept_chars).collect();
+    let end: String = name.chars().skip(cut_chars).collect();
     format!("…{end}")
 }

@@ -91,19 +91,21 @@ fn within_limits(answer: &Answer) -> String {
     assert!(verdict.starts_with(['✓', '✗', '?', '•']), "{text}");
     assert!(table.lines().count() > 1, "{text}");
     let headline = answer.headline();
-    assert!(headline.split(". ").count() <= 2, "{text}");
+    let last_line = headline.lines().last().unwrap();
+    assert!(last_line.split(". ").count() <= 2, "{text}");
     assert!(
         answer.mark() != '?' || headline.contains(", since "),
         "{text}"
     );
 
+    let max_lines = if answer.has_several_systems() { 15 } else { 12 };
     // A caveat is never cut, so only an answer without remarks may be longer.
     let remarks = answer.sentences().remarks;
     let has_remark = remarks
         .iter()
         .any(|remark| rest.contains(&wrapped(remark, MAX_COLUMNS)));
     assert!(
-        text.lines().count() - table.lines().count() <= 12 || !has_remark,
+        text.lines().count() - table.lines().count() <= max_lines || !has_remark,
         "too many lines:\n{text}"
     );
     assert!(
@@ -575,7 +577,9 @@ fn markdown_has_what_the_short_answer_leaves_out() {
     let long = markdown::render_results(&study, &answer);
 
     assert!(
-        short.contains(" bytes, commit interval 100 ms, client s3mq, Kafka's linger 5 ms."),
+        short.contains(
+            "\ns3mq: commit interval 100 ms.\nKafka: linger 5 ms, one replica without fsync.\n"
+        ),
         "{short}"
     );
     assert_eq!(long.matches("verdict").count(), 1, "one table: {long}");

@@ -8,14 +8,16 @@ use super::earlier::refuse_foreign;
 use super::resume::say_how_to_resume;
 use super::{BenchError, Session};
 use crate::base::exit::{Exit, Failure};
-use crate::console::terminal::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
+use crate::console::terminal::{
+    eprint_warning, eprint_wrapped, print_json, print_styled, print_verbatim,
+};
 use crate::judge::ResultSet;
 use crate::report::answer::Answer;
 use crate::report::{page, short_answer};
 use crate::results::Experiment;
 use crate::results::files::PartialFile;
 use crate::results::files::ownership::{PARTIAL_PICTURE, PARTIAL_REPORT, PICTURE, REPORT};
-use crate::results::record::Ending;
+use crate::results::record::{CommandKind, Ending};
 
 impl Session {
     /// Records the ending, writes the report, and prints the answer. Returns the failure of the
@@ -38,6 +40,12 @@ impl Session {
             eprint_wrapped(failure);
         }
         say_how_to_resume(&experiment.record, self.config());
+        if let Some(choice) = &results.conclusion.choice
+            && self.config().output.json
+            && experiment.record.command == CommandKind::Bench
+        {
+            print_json(&choice.to_json());
+        }
         let has_answered = print_answer(&experiment, &results);
 
         if let Err(mut failure) = ran {

@@ -69,7 +69,8 @@ pub(crate) struct OutputArgs {
     pub keep_data: bool,
 
     /// Write one line of JSON for each finished rate to standard output, with the columns of
-    /// summary.csv; other output goes to standard error
+    /// summary.csv, and a last line if a bench chooses among candidates; other output goes to
+    /// standard error
     #[arg(long)]
     pub json: bool,
 }

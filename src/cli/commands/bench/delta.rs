@@ -127,9 +127,11 @@ impl SetupArgs {
         for note in uploads.describe().into_iter().chain(info.injected()) {
             notes += &format!(", {note}");
         }
-        print_wrapped(&format!(
-            "s3mq {VERSION}, {backend} store: {address}{notes}"
-        ));
+        let mut kind = backend.to_string();
+        if embedded.is_some() && info.environment.store_model.is_some() {
+            kind = "simulated".to_owned();
+        }
+        print_wrapped(&format!("s3mq {VERSION}, {kind} store: {address}{notes}"));
 
         // For the embedded store, the results record where it keeps objects instead of its address,
         // which is of no use to a reader.

@@ -9,8 +9,8 @@ use super::setup::Setup;
 use crate::base::exit::{Exit, Failure};
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::console::terminal::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
-use crate::cost::Cheaper;
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
+use crate::cost::{Cheaper, Recommendation};
 use crate::judge::shows_dollars;
 use crate::report::answer::{PlanAnswer, PlannedRate};
 use crate::report::page::PlanChart;
@@ -39,6 +39,7 @@ struct JsonLine<'a> {
     rate: &'a RatePlan,
     break_even: Option<BreakEven>,
     cheaper: Option<Cheaper>,
+    choice: serde_json::Value,
 }
 
 /// Makes a plan for each variant, and prints one answer.
@@ -81,6 +82,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
                 rate: planned.rate,
                 break_even: planned.plan.break_even,
                 cheaper: planned.cheaper(),
+                choice: Recommendation::to_json(planned.recommendation().as_ref()),
             });
         }
     }

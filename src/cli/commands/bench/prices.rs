@@ -13,7 +13,7 @@ use crate::cli::store_access::traits_of;
 use crate::spec::info::RunInfo;
 use crate::spec::kafka::KafkaArgs;
 use crate::spec::prices::{KafkaPrices, PriceFile, Prices, StorePrices};
-use crate::spec::store::{StoreKind, model_in_header};
+use crate::spec::store::StoreKind;
 use s3mq_queue::storage;
 
 #[derive(Clone, Debug, Args)]
@@ -108,11 +108,7 @@ pub(super) fn record_prices(
         _ => None,
     };
 
-    let model_name = match &info.environment.store_model {
-        Some(model) => Some(model.name.as_str()),
-        None => store.server_header.and_then(model_in_header),
-    };
-    let billed_as = if model_name == Some("s3-express") {
+    let billed_as = if info.model_name(store.server_header) == Some("s3-express") {
         StoreKind::Express
     } else if let Some(config) = store.config {
         traits_of(config).kind

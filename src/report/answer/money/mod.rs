@@ -3,6 +3,7 @@
 
 pub(super) mod basis;
 pub(super) mod clusters;
+pub(super) mod rows;
 #[cfg(test)]
 mod tests;
 
@@ -12,12 +13,14 @@ use super::wording::paragraph;
 use crate::base::amounts::dollars;
 use crate::base::units::grouped;
 use crate::cost::{
-    Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD,
+    Cheaper, ClusterName, Condition, CostComparison, KafkaCost, Obstacle, PriceOrigin,
+    SMALL_CLUSTER_USD,
 };
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::Outcome;
 use crate::spec::store::StoreKind;
+use crate::spec::variant::Variant;
 
 /// By what share the sent records may be smaller or larger than their file's, without a warning.
 const SIZE_TOLERANCE: f64 = 0.1;
@@ -219,8 +222,8 @@ impl CostFinding {
 
     /// Whether Kafka's default retention would give another winner than a month does.
     pub(super) fn is_changed_by_a_week(&self) -> bool {
-        let week = self.costs.for_a_week();
-        week.is_some_and(|week| week.cheaper() != self.costs.cheaper())
+        let recommendation = self.costs.recommendation(&Variant::default());
+        recommendation.is_some_and(|found| found.depends_on(Condition::KeptForAMonth))
     }
 
     /// Gives both costs for Kafka's default retention; `None` if the user has chosen a retention.
@@ -344,7 +347,14 @@ impl Findings {
         }
         if !run.measured.has_store() {
             let layout = clusters::layouts(&side, &cost);
-            self.assumptions = Some(format!("Kafka's cost is an estimate for {layout} on AWS"));
+            let clusters = if side.is_described() {
+                "your cluster"
+            } else {
+                "a tuned and a default cluster on AWS"
+            };
+            self.assumptions = Some(format!(
+                "Kafka's cost is estimated for {clusters}, with {layout}"
+            ));
         }
     }
 }

@@ -1,10 +1,11 @@
-//! The headline of a plan: which side is cheaper, for how much, and from which rate that changes.
+//! The headline of a plan: which side is cheaper, for how much, and what would change that.
 
 use super::forecast::Forecast;
 use super::{PlanAnswer, PlannedRate};
 use crate::base::amounts::{dollars, dollars_between};
-use crate::cost::{Cheaper, KafkaCost};
+use crate::cost::{BillRange, Cheaper, Condition, Fallback};
 use crate::judge::assessment::Decision;
+use crate::report::answer::choice::{if_clause, otherwise};
 use crate::report::answer::wording::sentence;
 
 impl PlanAnswer<'_> {
@@ -15,7 +16,8 @@ impl PlanAnswer<'_> {
         let featured = self.featured();
         if self.shows_dollars {
             sentences.push(sentence(&self.qualified(featured.comparison())));
-            sentences.extend(featured.turning_point().as_deref().map(sentence));
+            let change = featured.other_case().or_else(|| featured.turning_point());
+            sentences.extend(change.as_deref().map(sentence));
         } else {
             let requests = featured.rate.requests_in_words();
             let clause = format!("this topic would take {requests} requests a second");
@@ -59,12 +61,12 @@ impl PlannedRate<'_> {
             return format!("this topic would cost {bill} a month on {store}");
         };
 
-        let kafka = costs.kafka_cost();
-        let range = kafka.range();
+        let range = costs.kafka_cost().range();
         let lowest = dollars(range.lowest);
         let any_cluster = dollars_between(range.lowest, range.highest);
         let rival = self.finding().rival();
-        match cheaper {
+        let condition = self.recommendation().and_then(|found| found.condition());
+        let mut clause = match cheaper {
             Cheaper::Store => {
                 let zones = self.finding().zone_reservation();
                 format!(
@@ -72,22 +74,23 @@ impl PlannedRate<'_> {
                      on {rival}"
                 )
             }
-            Cheaper::Kafka if matches!(kafka, KafkaCost::Given(_)) => format!(
-                "{rival} is cheaper for this topic: {lowest} a month, against {bill} on {store}"
+            _ if condition == Some(Condition::RunsTunedCluster) => format!(
+                "if you already run {rival}, this topic is cheaper there: {lowest} a month, \
+                 against {bill} on {store}"
             ),
-            // An estimate leaves out the machines, so it wins only where they exist anyway.
-            Cheaper::Kafka => format!(
+            _ if condition == Some(Condition::RunsCluster) => format!(
                 "if you already run Kafka, this topic is cheaper there: {any_cluster} a month, \
                  against {bill} on {store}"
+            ),
+            Cheaper::Kafka => format!(
+                "{} is cheaper for this topic: {}, against {bill} on {store}",
+                self.name_of_kafka(),
+                self.amount_on_kafka(range)
             ),
             Cheaper::DependsOnShare => format!(
                 "the store is cheaper if this topic takes under {} of its machines: all of them \
                  cost {bill} a month, against {lowest} for the topic's share of {rival}",
                 self.finding().break_even_share()
-            ),
-            Cheaper::DependsOnCluster if costs.is_best_cluster_cheaper() => format!(
-                "if you already run {rival}, this topic is cheaper there: {lowest} a month, \
-                 against {bill} on {store}"
             ),
             Cheaper::DependsOnCluster => format!(
                 "which side is cheaper depends on the cluster: {any_cluster} a month on Kafka, \
@@ -97,6 +100,50 @@ impl PlannedRate<'_> {
                 "the costs are too close to tell which side is cheaper: {any_cluster} a month on \
                  Kafka, against {bill} on {store}"
             ),
+        };
+        if let Some(condition) = condition.filter(|condition| condition.is_about_topic()) {
+            clause = format!("if {}, {clause}", if_clause(condition));
+        }
+        clause
+    }
+
+    /// Names the cheaper side for another retention or compression, if that is the other side.
+    fn other_case(self) -> Option<String> {
+        let Fallback { condition, pick } = self.recommendation()?.fallback?;
+        if !condition.is_about_topic() {
+            return None;
+        }
+        let usd = pick.usd?;
+        let opening = otherwise(condition);
+        Some(if pick.client.is_some() {
+            let amount = dollars_between(usd.lowest, usd.highest);
+            format!(
+                "{opening} {} is cheaper: {amount} a month",
+                self.store_name()
+            )
+        } else {
+            let amount = self.amount_on_kafka(usd);
+            format!(
+                "{opening} {} can be cheaper: {amount}",
+                self.name_of_kafka()
+            )
+        })
+    }
+
+    fn name_of_kafka(self) -> &'static str {
+        if self.rate.costs.kafka.is_described() {
+            self.finding().rival()
+        } else {
+            "Kafka"
+        }
+    }
+
+    fn amount_on_kafka(self, usd: BillRange) -> String {
+        let amount = dollars_between(usd.lowest, usd.highest);
+        if self.rate.costs.kafka.given_usd.is_some() {
+            format!("{amount} a month")
+        } else {
+            format!("{amount} a month + machines")
         }
     }
 }

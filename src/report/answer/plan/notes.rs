@@ -6,13 +6,13 @@ use super::{PlanAnswer, PlannedRate};
 use crate::base::amounts::latency;
 use crate::base::amounts::listed;
 use crate::cost::{Cheaper, PriceOrigin};
+use crate::report::answer::choice::notes_on_conditions;
 use crate::report::answer::finding_list::FindingList;
 use crate::report::answer::money::{clusters, obstacle_clause};
 use crate::report::answer::wording::{paragraph, sentence};
 use crate::spec::variant::distinct;
 
 const COMPRESSION_MAY_DECIDE: &str = "compression may change the winner";
-const A_WEEK_DECIDES: &str = "with --retention 7d, the answer changes";
 const MORE_NOTES: &str = "`--verbose` shows all assumptions";
 const HOW_TO_COMPRESS: &str = "to count it, give --data-compression and --compression-ratio";
 
@@ -175,19 +175,26 @@ impl PlanAnswer<'_> {
         if self.may_compression_decide() {
             clauses.push(COMPRESSION_MAY_DECIDE.to_owned());
         }
-        if featured.cheaper().is_some() && featured.finding().is_changed_by_a_week() {
-            clauses.push(A_WEEK_DECIDES.to_owned());
+        if let Some(recommendation) = featured.recommendation() {
+            clauses.extend(notes_on_conditions(&recommendation));
         }
         clauses.push(MORE_NOTES.to_owned());
         paragraph(&clauses)
     }
 
-    /// Whether the store wins with uncompressed messages. Compression lowers Kafka's estimate much
-    /// more than the store's bill.
+    /// Whether the store wins with uncompressed messages, and no records show how they compress.
+    /// Compression lowers Kafka's estimate much more than the store's bill.
     fn may_compression_decide(&self) -> bool {
         let featured = self.featured();
         let is_compressed = featured.rate.costs.kafka.messages.is_compressed();
-        featured.cheaper() == Some(Cheaper::Store) && self.has_estimates() && !is_compressed
+        let is_known = featured
+            .plan
+            .info
+            .compression
+            .kafka_batches_with_zstd
+            .is_some();
+        let wins = featured.cheaper() == Some(Cheaper::Store);
+        wins && self.has_estimates() && !is_compressed && !is_known
     }
 
     /// The paragraphs on the prices, the clusters and their break-evens.

@@ -1,10 +1,10 @@
 //! One planned rate of one variant, and what may be said about it.
 
 use super::forecast::Reach;
-use crate::cost::Cheaper;
 use crate::cost::plan::{Plan, RatePlan};
+use crate::cost::{Cheaper, Recommendation};
 use crate::judge::assessment::Decision;
-use crate::judge::workload::Workload;
+use crate::judge::workload::planned_workload_clause;
 use crate::report::answer::money::CostFinding;
 use crate::report::answer::money::basis::storage_in_words;
 use crate::report::answer::setting::roles_in_words;
@@ -45,6 +45,12 @@ impl<'a> PlannedRate<'a> {
             return None;
         }
         self.rate.costs.cheaper().ok()
+    }
+
+    /// The side to take and its conditions; `None` unless one side is clearly cheaper.
+    pub(crate) fn recommendation(self) -> Option<Recommendation> {
+        self.cheaper()?;
+        self.rate.costs.recommendation(&self.plan.variant)
     }
 
     /// The name of the prices, without their region.
@@ -88,7 +94,7 @@ impl<'a> PlannedRate<'a> {
     /// The messages and the processes, as a clause.
     pub(super) fn workload(self) -> String {
         let info = &self.plan.info;
-        let workload = Workload::in_words(&[Workload::planned(info)]);
+        let workload = planned_workload_clause(info);
         format!("{workload}; {}", roles_in_words(info))
     }
 }

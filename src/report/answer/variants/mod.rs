@@ -3,7 +3,6 @@
 mod clauses;
 
 use self::clauses::{difference_clauses, objective_clause, sustained_clause};
-use super::choice::{clients_clause, kafka_clause};
 use super::explain::{Focus, Relevance, store_conditions};
 use super::finding_list::Subject;
 use super::money::CostFinding;
@@ -31,14 +30,6 @@ impl Body {
             body.verdict = sustained_clause(&gated);
         } else {
             body.verdict = objective_clause(contests, sweeps);
-            if let Some(choice) = &conclusion.choice {
-                if let Some(clause) = clients_clause(choice, sweeps, contests) {
-                    body.verdict = clause;
-                }
-                if let Some(clause) = kafka_clause(choice, sweeps) {
-                    body.verdict += &format!("; {clause}");
-                }
-            }
             // With one rate, the table of the candidates has all that this clause would say.
             if conclusion.choice.is_none() || contests.len() > 1 {
                 body.facts.push(sustained_clause(&gated));
@@ -62,6 +53,9 @@ impl Body {
             body.findings.details.add(clause);
         }
         body.show_figures_of(chosen, sweeps);
+        if conclusion.choice.is_none() {
+            body.compare_costs_of(chosen);
+        }
 
         // The short answer has few remarks, so the chosen variant comes first.
         let mut chosen_first: Vec<_> = sweeps.iter().collect();
@@ -77,7 +71,7 @@ impl Body {
         body
     }
 
-    /// Adds the key figures of the chosen rate, and compares the chosen variant with a broker.
+    /// Adds the key figures of the chosen rate.
     fn show_figures_of(&mut self, chosen: &Focus, sweeps: &[Sweep]) {
         let rate = chosen.shown.rate();
         let mut focuses = Vec::new();
@@ -94,11 +88,15 @@ impl Body {
         self.figures = KeyFigure::by_sweep(&focuses);
         self.measured = place_and_duration(&runs);
 
-        let findings = &mut self.findings;
         let rate = rate.grouped();
-        findings
+        self.findings
             .details
             .add(format!("the key figures are those of {rate} messages/s"));
+    }
+
+    /// Compares the chosen variant with a broker.
+    fn compare_costs_of(&mut self, chosen: &Focus) {
+        let findings = &mut self.findings;
         findings.costs = CostFinding::of_run(chosen.shown, chosen.sweep);
         if findings.costs.is_some() && !chosen.shown.measured.client.ages() {
             let name = &chosen.sweep.name;

@@ -1,6 +1,8 @@
 //! The strokes and symbols that a chart and its legend share. Each symbol is drawn around the
 //! origin. No two differ in colour alone, so that a chart can be read in grey.
 
+use std::collections::BTreeSet;
+
 use maud::{Html, html};
 
 use super::{COLOURS, Chart, Dash, GREY, Line, PinKind, Quality};
@@ -26,20 +28,25 @@ pub(super) struct Pen {
     pub(super) ink: Ink,
     dash: Dash,
     width: f64,
-    /// The line's index among the lines with the same dash pattern. It selects the marker's shape.
+    /// The line's index among the lines with the same dash pattern.
     pub(super) number: usize,
+    /// The index of the marker's shape.
+    shape: usize,
 }
 
 impl Chart {
     /// Chooses the style of a line. Lines with the same dash pattern get different markers, unless
     /// they share a legend entry. If they all show the same store, cluster or run, they also get
-    /// different colours.
+    /// different colours. If each has a colour of its own, the marker goes by that colour, so a
+    /// candidate has the same one in every chart.
     pub(super) fn pen(&self, line: &Line) -> Pen {
         let mut names = Vec::new();
+        let mut colours = BTreeSet::new();
         for other in &self.lines {
             let looks_alike = self.has_only_markers || other.dash == line.dash;
             if looks_alike && !names.contains(&other.legend_name()) {
                 names.push(other.legend_name());
+                colours.insert(other.colour);
             }
         }
         let number = names
@@ -56,12 +63,14 @@ impl Chart {
         } else {
             line.colour
         };
+        let has_own_colour = colours.len() == names.len() && line.colour != GREY;
         let is_bold = self.joins_gaps && line.dash == Dash::Solid;
         Pen {
             ink: LINES[colour],
             dash: line.dash,
             width: if is_bold { 2.5 } else { 1.8 },
             number,
+            shape: if has_own_colour { line.colour } else { number },
         }
     }
 }
@@ -73,6 +82,7 @@ impl Pen {
         dash: Dash::Solid,
         width: 1.8,
         number: 0,
+        shape: 0,
     };
 
     /// Draws a line along an SVG path.
@@ -99,7 +109,7 @@ impl Pen {
         };
         let shrunk = (self.dash == Dash::Dotted).then_some("scale(.55)");
         html! {
-            path.marker d=(MARKERS[self.number % MARKERS.len()]) fill=(fill.light)
+            path.marker d=(MARKERS[self.shape % MARKERS.len()]) fill=(fill.light)
                 stroke=(self.ink.light) stroke-width="1.6" transform=[shrunk] {}
         }
     }

@@ -4,6 +4,7 @@
 mod averages;
 mod bills;
 mod calibration;
+mod choices;
 mod commits;
 mod confidence;
 mod directories;

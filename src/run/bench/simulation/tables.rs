@@ -83,6 +83,7 @@ impl Bench {
         Finished {
             result: file["result"].clone(),
             summary: report::summary_json(&run).into(),
+            step: steps[0].clone(),
             savings: run.savings(),
             text: findings_text(&self.info, &steps),
         }
@@ -197,6 +198,7 @@ pub(super) struct Finished {
     pub(super) result: Value,
     /// The rate's line of `--json`.
     pub(super) summary: Value,
+    pub(super) step: StepReport,
     pub(super) savings: Vec<Saving>,
     text: String,
 }
