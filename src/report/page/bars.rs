@@ -5,6 +5,7 @@
 use maud::{Html, html};
 
 use super::axis::{Axis, Scale};
+use super::chart::symbols::inline_marker;
 use super::chart::{AxisUnit, Limit};
 
 /// The bar of an overloaded run is broken if it is this many times as long as every other bar.
@@ -151,7 +152,7 @@ impl BarChart {
             div.bar {
                 span.name {
                     @if let Some(colour) = bar.colour {
-                        span class={ "dot c" (colour) } {}
+                        (inline_marker(colour))
                     }
                     (bar.name)
                 }

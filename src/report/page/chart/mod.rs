@@ -13,7 +13,7 @@ mod legend;
 mod picture;
 mod plot;
 mod range;
-mod symbols;
+pub(super) mod symbols;
 mod text;
 
 use std::fmt::Display;

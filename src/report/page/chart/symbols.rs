@@ -115,6 +115,15 @@ impl Pen {
     }
 }
 
+/// The marker of the sweep that has this colour, for a label in the page's text.
+pub(in crate::report::page) fn inline_marker(colour: usize) -> Html {
+    html! {
+        svg class={ "dot c" (colour) } viewBox="-6 -6 12 12" aria-hidden="true" {
+            path d=(MARKERS[colour % MARKERS.len()]) {}
+        }
+    }
+}
+
 /// The symbol of a rate that was not sustained.
 fn cross() -> Html {
     html! { path.cross d="M-6-6 6 6M-6 6 6-6" fill="none" stroke=(BAD.light) stroke-width="3" {} }
