@@ -141,7 +141,7 @@ impl Deployment {
 
 /// The key for sorting runs by cost. Dollars are compared first. The number of requests breaks a
 /// tie, as on a store whose requests are free.
-#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd)]
 pub(crate) struct Expense {
     usd_per_month: f64,
     requests_per_second: f64,

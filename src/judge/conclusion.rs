@@ -209,7 +209,7 @@ impl Conclusion {
         self.contests
             .iter()
             .rev()
-            .find_map(|contest| contest.winner)
+            .find_map(|contest| contest.winner())
     }
 
     /// The indices of the candidate to take, and of the one for the other case.

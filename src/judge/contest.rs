@@ -1,11 +1,11 @@
-//! The choice among the alternatives of one workload at one rate. Benches and `tune` choose their
+//! The choice among the alternatives of one workload at one rate. [`Recommendation`] has the rule.
+//! This file says which runs take part, and how sure the result is. Benches and `tune` choose their
 //! winners here, and the exit code asks here whether any alternative passes.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::base::units::Rate;
-use crate::cost::{Expense, expense};
+use crate::cost::{Bills, Obstacle, Offer, Recommendation};
 use crate::judge::assessment::{Decision, UndecidedReason};
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
@@ -22,9 +22,11 @@ pub(crate) struct Contest {
     pub(crate) alternatives: usize,
     /// The sweeps that have run this rate; never empty.
     pub(crate) entrants: Vec<usize>,
-    /// The cheapest run that is sustained and meets the objective. A run that was cut short wins
-    /// only if no other one passes.
-    pub(crate) winner: Option<usize>,
+    /// Which of the runs that are sustained and meet the objective to take. A run that was cut short
+    /// counts only if no other one passes.
+    pub(crate) recommendation: Option<Recommendation>,
+    /// Why Kafka's price doesn't count.
+    pub(crate) obstacle: Option<Obstacle>,
     /// A run that passes with a longer interval than the winner, but never reached a steady state.
     /// Its cost includes the run's start and end, so it may really be the cheaper one.
     pub(crate) rough_rival: Option<usize>,
@@ -39,27 +41,13 @@ pub(crate) struct Contest {
 }
 
 /// The run of one alternative.
-#[derive(Clone, Copy)]
 struct Entrant<'a> {
-    index: usize,
-    sweep: &'a Sweep,
     run: &'a Run,
-}
-
-/// A key that is lowest for the cheaper of two runs. A client that ages seems cheaper the more it
-/// has slowed. So its runs come last, and are ranked by their commit interval, the longest first.
-#[derive(PartialEq, PartialOrd)]
-struct PriceRank {
-    ages: bool,
-    interval_ms: Reverse<Option<u64>>,
-    expense: Expense,
+    /// Its id is the index of the run's sweep.
+    offer: Offer,
 }
 
 impl Entrant<'_> {
-    fn passes(&self) -> bool {
-        self.run.assessment.passes()
-    }
-
     fn decision(&self) -> Decision {
         self.run.assessment.decision()
     }
@@ -68,17 +56,41 @@ impl Entrant<'_> {
         self.run.assessment.undecided_reason()
     }
 
-    fn price_rank(&self) -> PriceRank {
-        let ages = self.run.measured.client.ages();
-        let interval_ms = if ages {
-            self.sweep.info().spec.commit_interval().ms()
-        } else {
-            None
-        };
-        PriceRank {
-            ages,
-            interval_ms: Reverse(interval_ms),
-            expense: expense(&self.run.measured),
+    /// Whether this is a run of the same client as `other`, with a longer commit interval.
+    fn commits_less_than(&self, other: &Self) -> bool {
+        let own = &self.run.info.spec;
+        let others = &other.run.info.spec;
+        own.client() == others.client()
+            && own.commit_interval().ms() > others.commit_interval().ms()
+    }
+
+    /// Whether this undecided run would be among the picks if it passed.
+    fn would_win(&self, offers: &[Offer], picks: &[&Self]) -> bool {
+        // A run that fell behind has no steady cost, so its interval stands for that.
+        let client = self.run.info.spec.client();
+        if self.run.outcome() != Outcome::Sustained
+            && let Some(pick) = picks
+                .iter()
+                .find(|pick| pick.run.info.spec.client() == client)
+        {
+            return self.commits_less_than(pick);
+        }
+
+        let mut all = offers.to_vec();
+        all.push(Offer {
+            p99_seconds: self.lowest_possible_p99(),
+            ..self.offer.clone()
+        });
+        let found = Recommendation::new(&all, Bills::Likely);
+        found.is_some_and(|found| found.ids().contains(&self.offer.id))
+    }
+
+    /// The p99 that an undecided run might have in a longer run, or on a faster machine.
+    fn lowest_possible_p99(&self) -> f64 {
+        let run = self.run;
+        match run.measured.bounds(99.0) {
+            Some(bounds) if !run.assessment.is_held_back() => bounds.low_us as f64 / 1e6,
+            _ => run.info.commit_wait_seconds(run.rate()),
         }
     }
 
@@ -92,12 +104,11 @@ impl Entrant<'_> {
     }
 }
 
-/// Groups the sweeps that are alternatives to each other. Kafka beside a store is left out, and so
-/// is a client that doesn't carry the whole topic.
+/// Groups the sweeps that are alternatives to each other.
 pub(super) fn by_workload(sweeps: &[Sweep]) -> Vec<Vec<usize>> {
     let workload = |index: &usize| sweeps[*index].variant.workload();
     let mut gated: Vec<_> = (0..sweeps.len()).collect();
-    gated.retain(|&index| sweeps[index].variant.is_gated() && sweeps[index].carries_topic());
+    gated.retain(|&index| sweeps[index].is_alternative());
 
     let mut groups = Vec::new();
     for own in distinct(gated.iter().map(workload)) {
@@ -139,38 +150,43 @@ impl Contest {
 
     /// Returns `None` if no alternative has run this rate.
     pub(super) fn new(sweeps: &[Sweep], alternatives: &[usize], rate: Rate) -> Option<Self> {
-        let mut entrants = Vec::new();
+        let mut runs = Vec::new();
         for &index in alternatives {
-            let sweep = &sweeps[index];
-            if let Some(run) = sweep.run_at(rate) {
-                entrants.push(Entrant { index, sweep, run });
-            }
+            runs.extend(sweeps[index].run_at(rate).map(|run| (index, run)));
+        }
+        let first = &sweeps[runs.first()?.0];
+        let obstacle = runs.iter().find_map(|(_, run)| run.obstacle_of_prices());
+        let mut entrants = Vec::new();
+        for (index, run) in runs {
+            let offer = run.offer(index, obstacle);
+            entrants.push(Entrant { run, offer });
         }
 
-        let first = entrants.first()?.sweep;
         let mut contest = Self {
             rate,
             workload: first.variant.workload(),
             alternatives: alternatives.len(),
-            entrants: entrants.iter().map(|entrant| entrant.index).collect(),
-            winner: None,
+            entrants: entrants.iter().map(|entrant| entrant.offer.id).collect(),
+            recommendation: None,
+            obstacle,
             rough_rival: None,
             undecided_rivals: Vec::new(),
             decision: entrants.iter().map(Entrant::decision).max()?,
             undecided_reason: entrants.iter().find_map(Entrant::undecided_reason),
             counts_for_mark: first.objective().contains(&Assertion::SUSTAINED),
         };
-
-        let rank = |entrant: &Entrant| (entrant.is_cut_short(&entrants), entrant.price_rank());
-        let passing = entrants.iter().filter(|entrant| entrant.passes());
-        let winner = passing.reduce(|best, next| if rank(next) < rank(best) { next } else { best });
-        if let Some(winner) = winner {
-            contest.award(winner, &entrants);
+        let offers = passing_offers(&entrants);
+        if let Some(recommendation) = Recommendation::new(&offers, Bills::Likely) {
+            contest.award(recommendation, &offers, &entrants);
         } else if entrants.len() < alternatives.len() {
             contest.decision = Decision::Undecided;
             contest.undecided_reason = Some(UndecidedReason::FewRuns);
         }
         Some(contest)
+    }
+
+    pub(crate) fn winner(&self) -> Option<usize> {
+        Some(self.recommendation.as_ref()?.take.id)
     }
 
     /// The winner, or else the entrant that comes closest.
@@ -179,38 +195,61 @@ impl Contest {
             let run = sweeps[index].run_at(self.rate);
             run.is_some_and(|run| run.assessment.decision() == self.decision)
         });
-        self.winner.or(closest).unwrap_or(self.entrants[0])
+        self.winner().or(closest).unwrap_or(self.entrants[0])
     }
 
-    /// Records the winner, and the entrants that might win in a better run.
-    fn award(&mut self, winner: &Entrant, entrants: &[Entrant]) {
-        self.winner = Some(winner.index);
-        self.decision = winner.decision();
-        self.undecided_reason = winner.undecided_reason();
+    /// Records what to take, and the entrants that might win in a better run.
+    fn award(&mut self, recommendation: Recommendation, offers: &[Offer], entrants: &[Entrant]) {
+        let ids = recommendation.ids();
+        let mut picks: Vec<_> = entrants.iter().collect();
+        picks.retain(|entrant| ids.contains(&entrant.offer.id));
+        self.recommendation = Some(recommendation);
         self.counts_for_mark = true;
-
-        for rival in entrants {
-            let commits_less = rival.sweep.info().spec.commit_interval().ms()
-                > winner.sweep.info().spec.commit_interval().ms();
-            let is_same_client = rival.run.measured.client == winner.run.measured.client;
-            let is_rough = !rival.run.measured.has_steady_state();
-            if is_same_client && commits_less && rival.passes() && is_rough {
-                self.rough_rival.get_or_insert(rival.index);
-                self.decision = Decision::Undecided;
-                self.undecided_reason
-                    .get_or_insert(UndecidedReason::ShortRun);
-            }
-            // A run that fell behind has no steady cost, so its interval stands for that.
-            let is_cheaper = if rival.run.outcome() == Outcome::Sustained {
-                rival.price_rank() < winner.price_rank()
-            } else {
-                is_same_client && commits_less
-            };
-            if is_cheaper && rival.decision() == Decision::Undecided {
-                self.undecided_rivals.push(rival.index);
-                self.decision = Decision::Undecided;
-                self.undecided_reason = self.undecided_reason.or(rival.undecided_reason());
+        self.decision = Decision::Met;
+        self.undecided_reason = None;
+        for pick in &picks {
+            if pick.decision() == Decision::Undecided {
+                self.leave_open(pick.undecided_reason());
             }
         }
+
+        for rival in entrants {
+            let id = rival.offer.id;
+            let is_rough = rival.run.assessment.passes() && !rival.run.measured.has_steady_state();
+            if is_rough && picks.iter().any(|pick| rival.commits_less_than(pick)) {
+                self.rough_rival.get_or_insert(id);
+                self.leave_open(Some(UndecidedReason::ShortRun));
+            }
+            if rival.decision() == Decision::Undecided
+                && offers.iter().all(|offer| offer.id != id)
+                && rival.would_win(offers, &picks)
+            {
+                self.undecided_rivals.push(id);
+                self.leave_open(rival.undecided_reason());
+            }
+        }
+        if Recommendation::new(offers, Bills::Possible).is_some_and(|other| other.ids() != ids) {
+            self.leave_open(Some(UndecidedReason::CloseCosts));
+        }
     }
+
+    /// The first reason counts.
+    fn leave_open(&mut self, reason: Option<UndecidedReason>) {
+        self.decision = Decision::Undecided;
+        self.undecided_reason = self.undecided_reason.or(reason);
+    }
+}
+
+fn passing_offers(entrants: &[Entrant]) -> Vec<Offer> {
+    let mut passing: Vec<_> = entrants.iter().collect();
+    passing.retain(|entrant| entrant.run.assessment.passes());
+    if !passing.iter().all(|entrant| entrant.is_cut_short(entrants)) {
+        passing.retain(|entrant| !entrant.is_cut_short(entrants));
+    }
+    // Of equals, the first is taken, and our client has the only steady cost on a store.
+    passing.sort_by_key(|entrant| entrant.run.info.spec.queue().is_none());
+    passing
+        .iter()
+        .map(|entrant| entrant.offer.clone())
+        .collect()
 }

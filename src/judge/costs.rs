@@ -2,7 +2,9 @@
 //! save money.
 
 use crate::base::units::Rate;
-use crate::cost::{CostComparison, KafkaCost, KafkaSide, PricedTraffic, Saving};
+use crate::cost::{
+    CostComparison, KafkaCost, KafkaSide, Obstacle, Offer, Price, PricedTraffic, Saving, expense,
+};
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::Outcome;
@@ -14,7 +16,9 @@ use crate::spec::variant::TRANSPORT;
 pub(crate) struct KafkaRun {
     pub(crate) rate: Rate,
     pub(crate) passes: bool,
-    /// `None` if the run has no cost, such as an estimate for a rate that isn't sustained.
+    /// An estimate for a rate that isn't sustained is no cost.
+    pub(crate) has_cost: bool,
+    /// `None` if the size of the messages is unknown.
     pub(crate) side: Option<KafkaSide>,
 }
 
@@ -23,17 +27,51 @@ pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {
     let (mut stores, mut clusters): (Vec<_>, Vec<_>) = sweeps
         .iter_mut()
         .partition(|sweep| sweep.first().measured.has_store());
-    for store in &mut stores {
-        for kafka in &mut clusters {
-            if !carry_the_same_topic(store, kafka) {
-                continue;
-            }
-            for on_kafka in &mut kafka.rates {
-                for on_store in &mut store.rates {
-                    on_store.add_kafka_run(on_kafka);
-                }
+    for kafka in &mut clusters {
+        let mut on_stores = Vec::new();
+        for store in &mut stores {
+            if carry_the_same_topic(store, kafka) {
+                on_stores.extend(&mut store.rates);
             }
         }
+        for on_kafka in &mut kafka.rates {
+            pair_runs(on_kafka, &mut on_stores);
+        }
+    }
+}
+
+/// Kafka has one bill, in whatever order the store's variants ran. It follows the store's run that
+/// says most about the topic's bytes.
+pub(crate) fn pair_runs(kafka: &mut Run, on_stores: &mut [&mut Run]) {
+    let closest = on_stores.iter().max_by_key(|run| {
+        let spec = &run.info.spec;
+        (
+            run.rate() == kafka.rate(),
+            run.outcome() == Outcome::Sustained,
+            spec.queue().is_some(),
+            spec.commit_interval().ms(),
+        )
+    });
+    let Some(closest) = closest else {
+        return;
+    };
+    let of_topic = KafkaSide::new(&closest.info);
+    let mut as_run = KafkaSide::new(&kafka.info);
+    as_run.compare_with(&of_topic);
+    // The bytes that Kafka's client sent with another codec say nothing about this topic.
+    kafka.kafka_side = if as_run.codec == of_topic.codec {
+        as_run.counted_in(&kafka.measured)
+    } else {
+        of_topic.counted_in(&closest.measured)
+    };
+
+    for on_store in on_stores {
+        on_store.kafka_runs.push(KafkaRun {
+            rate: kafka.rate(),
+            passes: kafka.assessment.passes(),
+            has_cost: kafka.outcome() == Outcome::Sustained || of_topic.given_usd.is_some(),
+            side: kafka.kafka_side.clone(),
+        });
     }
 }
 
@@ -48,24 +86,36 @@ fn carry_the_same_topic(store: &Sweep, kafka: &Sweep) -> bool {
 }
 
 impl Run {
-    pub(crate) fn add_kafka_run(&mut self, kafka: &mut Self) {
-        let of_topic = KafkaSide::new(&self.info);
-        let mut as_run = KafkaSide::new(&kafka.info);
-        as_run.compare_with(&of_topic);
-        // The bytes that Kafka's client sent with another codec say nothing about this topic.
-        kafka.kafka_side = if as_run.codec == of_topic.codec {
-            as_run.counted_in(&kafka.measured)
+    /// This run as a candidate. Kafka has no price if there is an `obstacle`.
+    pub(super) fn offer(&self, id: usize, obstacle: Option<Obstacle>) -> Offer {
+        let price = if self.measured.has_store() {
+            Price::of_store(self.priced_traffic(), expense(&self.measured))
+        } else if let Some(side) = &self.kafka_side
+            && obstacle.is_none()
+        {
+            Price::of_kafka(side.clone(), self.billed_rate())
         } else {
-            of_topic.counted_in(&self.measured)
+            Price::Unknown
         };
+        Offer {
+            id,
+            variant: self.info.origin.variant.clone(),
+            price,
+            p99_seconds: self.percentile(99.0).unwrap_or(f64::INFINITY),
+            is_measured_elsewhere: self.is_measured_elsewhere(),
+        }
+    }
 
-        let is_given = of_topic.given_usd.is_some();
-        let has_cost = kafka.outcome() == Outcome::Sustained || is_given;
-        self.kafka_runs.push(KafkaRun {
-            rate: kafka.rate(),
-            passes: kafka.assessment.passes(),
-            side: kafka.kafka_side.clone().filter(|_| has_cost),
-        });
+    /// Why this run's bill can't be held against that of a run on Kafka.
+    pub(super) fn obstacle_of_prices(&self) -> Option<Obstacle> {
+        let mut at_rate = self.kafka_runs.iter().filter(|run| run.rate == self.rate());
+        let kafka = at_rate.find_map(|run| run.side.clone())?;
+        let store = self.priced_traffic();
+        CostComparison { store, kafka }.obstacle_of_prices()
+    }
+
+    fn priced_traffic(&self) -> PricedTraffic {
+        PricedTraffic::of_run(&self.deployment, &self.measured)
     }
 
     /// The rate for which the run is billed.
@@ -89,7 +139,7 @@ impl Run {
         } else {
             self.best_kafka_run(self.rate())?.clone()
         };
-        let store = PricedTraffic::of_run(&self.deployment, &self.measured);
+        let store = self.priced_traffic();
         Some(CostComparison { store, kafka })
     }
 
@@ -103,6 +153,7 @@ impl Run {
         if runs.iter().any(|run| run.passes) {
             runs.retain(|run| run.passes);
         }
+        runs.retain(|run| run.has_cost);
         let usd = |side: &KafkaSide| side.cost(rate).range().lowest;
         let sides = runs.into_iter().filter_map(|run| run.side.as_ref());
         sides.min_by(|a, b| usd(a).total_cmp(&usd(b)))
@@ -118,7 +169,7 @@ impl Run {
         if self.measured.bill.is_none() || !is_steady || !self.passes_apart_from_cost {
             return Vec::new();
         }
-        PricedTraffic::of_run(&self.deployment, &self.measured).savings(self.spare_seconds())
+        self.priced_traffic().savings(self.spare_seconds())
     }
 
     /// By how many seconds the commit interval can grow within the objective; `None` if nothing

@@ -107,7 +107,7 @@ impl Experiment {
             }
             CommandKind::Tune => {
                 let contest = Contest::of_tuning(&Sweep::all_of(self));
-                if contest.is_some_and(|contest| contest.winner.is_some()) {
+                if contest.is_some_and(|contest| contest.winner().is_some()) {
                     return None;
                 }
                 Some(format!(
@@ -205,7 +205,7 @@ impl Conclusion {
         let gated = experiment.gated_sweeps();
         let mut failed = finished_contests(&gated);
         failed.retain(|contest| {
-            contest.winner.is_none() && experiment.has_all_runs_of(contest, &gated)
+            contest.winner().is_none() && experiment.has_all_runs_of(contest, &gated)
         });
         self.has_failing_rate |= !failed.is_empty();
 

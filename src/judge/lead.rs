@@ -112,7 +112,7 @@ impl Lead {
 
     /// Without a winner, the finding is about the candidate that came closest.
     fn of_tuning(sweeps: &[Sweep], contest: &Contest) -> Option<Self> {
-        if let Some(winner) = contest.winner {
+        if let Some(winner) = contest.winner() {
             return Some(Self {
                 decision: neutral_without_objective(&sweeps[winner], contest.decision),
                 undecided_reason: contest.undecided_reason,
@@ -140,7 +140,7 @@ impl Lead {
 
     /// Every workload needs a winner at every rate. Returns `None` if all sweeps are Kafka's.
     fn of_variants(sweeps: &[Sweep], contests: &[Contest]) -> Option<Self> {
-        let won = contests.iter().filter(|contest| contest.winner.is_some());
+        let won = contests.iter().filter(|contest| contest.winner().is_some());
         let highest_won = won.max_by_key(|contest| contest.rate);
         let shown = highest_won.or(contests.first())?;
         let mut lead = Self::about(shown.best(sweeps), shown.rate);
@@ -163,7 +163,7 @@ impl Lead {
         let undecided_reason = counted.clone().find_map(|contest| contest.undecided_reason);
         lead.undecided_reason = undecided_reason.or(shown.undecided_reason);
         lead.failed_rate = counted
-            .find(|contest| contest.winner.is_none())
+            .find(|contest| contest.winner().is_none())
             .map(|contest| contest.rate);
         Some(lead)
     }

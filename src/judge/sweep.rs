@@ -117,6 +117,11 @@ impl Sweep {
         self.info().spec.left_out().is_empty()
     }
 
+    /// Whether the exit code may go by this sweep. Kafka beside a store is only a reference too.
+    pub(crate) fn is_alternative(&self) -> bool {
+        self.variant.is_gated() && self.carries_topic()
+    }
+
     pub(crate) fn objective(&self) -> &[Assertion] {
         &self.first().objective
     }

@@ -62,6 +62,8 @@ fn blank_what_never_counts(info: &mut RunInfo) {
         kafka.librdkafka_version.clear();
         // s3mq derives this property from `linger.ms`, and older builds didn't record it.
         kafka.settings.remove(STICKY_MS);
+        // The client's settings have the codec, and older builds recorded it nowhere else.
+        info.spec.topic.compression = Default::default();
     }
 
     let environment = &mut info.environment;

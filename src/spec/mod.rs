@@ -34,7 +34,8 @@ pub(crate) use resolve::GivenTiming;
 pub(crate) use target::{QueueSpec, TableSpec, Target, TransportKind};
 pub(crate) use topic::{Features, PayloadFile, Topic, TopicPart};
 
-/// A topic, how long it is sent, and the candidate that carries it. It is the same for all rates of a sweep.
+/// A topic, how long it is sent, and the candidate that carries it. It is the same for all rates
+/// of a sweep.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "StoredSpec", into = "StoredSpec")]
 pub(crate) struct RunSpec {

@@ -25,8 +25,8 @@ pub(super) struct StoredSpec {
     /// The features as they ran.
     #[serde(flatten)]
     features: Features,
-    /// What the topic asked for, if another candidate than s3mq's client ran it without some of
-    /// that. The run's cost is for this topic. Results before 0.3.0 lack the field.
+    /// What the topic asked for, if Kafka or the library ran it with other features. The run's cost
+    /// is for this topic. Results before 0.3.0 lack the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     asked_for: Option<AskedFor>,
     /// The cluster and the client's settings, if Kafka carried the messages. The options of tables

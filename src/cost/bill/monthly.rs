@@ -221,7 +221,9 @@ impl PricedTraffic {
         let before = self.deployment.charges(&self.traffic).total();
         let after = deployment.charges(&traffic).total();
         let mut cost = self.cost.clone();
-        cost.low_usd += after - before;
+        // A stored bill may lack a charge, and that must not be subtracted from it.
+        let least_usd = after.min(cost.low_usd);
+        cost.low_usd = least_usd.max(cost.low_usd + after - before);
         Self {
             deployment,
             traffic,

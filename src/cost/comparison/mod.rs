@@ -15,9 +15,9 @@ use serde::Serialize;
 
 use self::kafka::{KafkaCost, KafkaSide};
 use self::offer::{Bills, Offer, Price};
-use self::recommendation::Recommendation;
+use self::recommendation::{Fallback, Recommendation};
 use super::bill::doubt::CENT;
-use super::{BillRange, PriceOrigin, PricedTraffic};
+use super::{BillRange, Expense, PriceOrigin, PricedTraffic};
 use crate::base::amounts::rounded_usd;
 use crate::base::units::Seconds;
 use crate::spec::variant::Variant;
@@ -120,7 +120,7 @@ impl CostComparison {
         let on_store = Offer {
             id: 0,
             variant: variant.clone(),
-            price: Price::of_store(self.store.clone()),
+            price: Price::of_store(self.store.clone(), Expense::default()),
             p99_seconds: 0.0,
             is_measured_elsewhere: false,
         };
@@ -130,7 +130,13 @@ impl CostComparison {
             price: Price::of_kafka(self.kafka.clone(), self.store.rate),
             ..on_store
         };
-        let found = Recommendation::new(&[on_store, on_kafka], Bills::Possible)?;
+        let mut found = Recommendation::new(&[on_store, on_kafka], Bills::Possible)?;
+        // Prices that are too close name no side, since a plan knows no speeds.
+        let is_tie =
+            |other: &mut Fallback| other.pick.is_by_speed && other.condition.is_about_topic();
+        if let Some(tie) = found.fallback.take_if(is_tie) {
+            found.other_conditions.insert(0, tie.condition);
+        }
         (!found.take.is_by_speed).then_some(found)
     }
 

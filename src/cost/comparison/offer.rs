@@ -3,16 +3,15 @@
 use super::cluster::SMALL_CLUSTER_USD;
 use super::kafka::KafkaSide;
 use crate::base::units::Rate;
-use crate::cost::bill::doubt::CENT;
 use crate::cost::bill::monthly::TrafficSource;
-use crate::cost::{BillRange, PricedTraffic};
+use crate::cost::{BillRange, Expense, PricedTraffic};
 use crate::spec::client::Client;
 use crate::spec::variant::Variant;
 
 /// The share by which a counted bill may be off, even after a long and steady run.
 const COUNTING_ERROR: f64 = 0.05;
 
-/// A candidate that carries the topic and meets the objective.
+/// A candidate that carries the topic.
 #[derive(Clone, Debug)]
 pub(crate) struct Offer {
     /// The caller's number for this candidate.
@@ -28,6 +27,8 @@ pub(crate) struct Offer {
 pub(crate) enum Price {
     Store {
         traffic: Box<PricedTraffic>,
+        /// Orders the settings of one client, whose bills share their uncertainties.
+        expense: Expense,
         /// Whether other work pays for the store's machines.
         shares_machines: bool,
     },
@@ -57,28 +58,33 @@ pub(crate) enum Bills {
     Possible,
 }
 
-/// A price as numbers.
-pub(super) struct Quote {
-    /// `None` for Kafka.
-    client: Option<Client>,
-    range: BillRange,
-    /// Orders the settings of one system, whose bills share their uncertainties.
-    rank: Option<f64>,
-}
-
-impl Quote {
-    pub(super) fn is_clearly_below(&self, other: &Self) -> bool {
-        match (self.rank, other.rank) {
-            (Some(own), Some(others)) if self.client == other.client => own + CENT < others,
-            _ => self.range.is_below(other.range),
+impl Offer {
+    /// Whether this offer is clearly the cheaper one.
+    pub(super) fn undercuts(&self, other: &Self, bills: Bills) -> bool {
+        // A client that ages seems cheaper the more it has slowed.
+        let ages = self.price.client().is_some_and(Client::ages);
+        let own_range = self.price.range(bills);
+        let other_range = other.price.range(bills);
+        if self.price.client() == other.price.client()
+            && let Some((own, own_expense)) = self.price.on_store()
+            && let Some((others, other_expense)) = other.price.on_store()
+        {
+            if !ages {
+                return own_expense < other_expense;
+            }
+            // Its interval stands for its cost, unless the other one wins in both respects.
+            let is_beaten = other_range.is_below(own_range) && other.p99_seconds < self.p99_seconds;
+            return own.deployment.commit_seconds > others.deployment.commit_seconds && !is_beaten;
         }
+        !ages && own_range.is_below(other_range)
     }
 }
 
 impl Price {
-    pub(crate) fn of_store(traffic: PricedTraffic) -> Self {
+    pub(crate) fn of_store(traffic: PricedTraffic, expense: Expense) -> Self {
         Self::Store {
             traffic: Box::new(traffic),
+            expense,
             shares_machines: false,
         }
     }
@@ -94,10 +100,8 @@ impl Price {
 
     /// `None` for Kafka.
     pub(super) fn client(&self) -> Option<Client> {
-        match self {
-            Self::Store { traffic, .. } => Some(traffic.deployment.client),
-            Self::Kafka { .. } | Self::Unknown => None,
-        }
+        let (traffic, _) = self.on_store()?;
+        Some(traffic.deployment.client)
     }
 
     /// The amounts that a table shows for this price.
@@ -112,18 +116,29 @@ impl Price {
         }
     }
 
-    pub(super) fn quote(&self, bills: Bills) -> Quote {
+    /// The bill of a store, with the key that orders it among those of its client.
+    fn on_store(&self) -> Option<(&PricedTraffic, Expense)> {
+        match self {
+            Self::Store {
+                traffic, expense, ..
+            } => Some((traffic, *expense)),
+            Self::Kafka { .. } | Self::Unknown => None,
+        }
+    }
+
+    fn range(&self, bills: Bills) -> BillRange {
         match self {
             Self::Store {
                 traffic,
                 shares_machines,
+                ..
             } => {
-                let mut quote = quote_of_store(traffic, bills);
+                let mut range = range_on_store(traffic, bills);
                 if *shares_machines {
-                    quote.range.lowest -= traffic.deployment.machines_usd();
-                    quote.range.highest -= traffic.deployment.machines_usd();
+                    range.lowest -= traffic.deployment.machines_usd();
+                    range.highest -= traffic.deployment.machines_usd();
                 }
-                quote
+                range
             }
             Self::Kafka {
                 side,
@@ -131,51 +146,30 @@ impl Price {
                 cluster,
             } => {
                 let usd = usd_on_kafka(side, *rate, *cluster);
-                Quote {
-                    client: None,
-                    range: BillRange {
-                        lowest: usd,
-                        highest: usd,
-                    },
-                    rank: Some(usd),
+                BillRange {
+                    lowest: usd,
+                    highest: usd,
                 }
             }
-            Self::Unknown => Quote {
-                client: None,
-                range: BillRange {
-                    lowest: f64::NEG_INFINITY,
-                    highest: f64::INFINITY,
-                },
-                rank: None,
+            Self::Unknown => BillRange {
+                lowest: f64::NEG_INFINITY,
+                highest: f64::INFINITY,
             },
         }
     }
 }
 
-fn quote_of_store(traffic: &PricedTraffic, bills: Bills) -> Quote {
-    let deployment = &traffic.deployment;
+fn range_on_store(traffic: &PricedTraffic, bills: Bills) -> BillRange {
     let mut range = match bills {
         Bills::Likely => traffic.cost.likely(),
         Bills::Possible => traffic.cost.possible(),
     };
     if traffic.source == TrafficSource::Counted {
-        let error_usd = COUNTING_ERROR * (traffic.cost.low_usd - deployment.machines_usd());
-        range.lowest -= error_usd;
-        range.highest += error_usd;
+        let counted_usd = traffic.cost.low_usd - traffic.deployment.machines_usd();
+        range.lowest -= COUNTING_ERROR * counted_usd;
+        range.highest += COUNTING_ERROR * counted_usd;
     }
-
-    let mut rank = traffic.cost.ranked_usd();
-    if deployment.client.ages() {
-        // Such a client seems cheaper the more it has slowed. So its bill has no upper end, and its
-        // longest commit interval counts as its cheapest.
-        range.highest = f64::INFINITY;
-        rank = -1e3 * deployment.commit_seconds;
-    }
-    Quote {
-        client: Some(deployment.client),
-        range,
-        rank: Some(rank),
-    }
+    range
 }
 
 fn usd_on_kafka(side: &KafkaSide, rate: Rate, cluster: UsersCluster) -> f64 {

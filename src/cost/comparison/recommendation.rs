@@ -43,6 +43,9 @@ pub(crate) struct Recommendation {
 pub(crate) struct Fallback {
     pub(crate) condition: Condition,
     pub(crate) pick: Pick,
+    /// The cluster that Kafka needs to win for another retention or compression. Without it, the
+    /// advice would send users to a cluster that costs more than the store.
+    pub(crate) cluster: Option<Condition>,
 }
 
 #[derive(Clone, Debug)]
@@ -52,7 +55,8 @@ pub(crate) struct Pick {
     /// `None` for Kafka.
     pub(crate) client: Option<Client>,
     variant: Variant,
-    /// What a month costs in the case for which the candidate is taken, if that is known.
+    /// What its row shows for a month, if that is known. A condition on the cluster narrows it, and
+    /// one on the topic changes it.
     pub(crate) usd: Option<BillRange>,
     /// Whether the prices left several candidates.
     pub(crate) is_by_speed: bool,
@@ -62,18 +66,31 @@ impl Recommendation {
     /// Returns `None` without offers.
     pub(crate) fn new(offers: &[Offer], bills: Bills) -> Option<Self> {
         let mut take = Pick::among(offers, bills)?;
-        let mut reversals = reversals_of(&take, offers, bills).into_iter();
-        let fallback = reversals.next();
-        let mut further: Vec<_> = reversals.collect();
-
-        if let Some(Fallback { condition, pick }) = &fallback {
-            further.extend(reversals_of(pick, &condition.remove_from(offers)?, bills));
-            if let (Condition::RunsTunedCluster, Some(usd)) = (condition, &mut take.usd) {
-                usd.highest = usd.lowest;
+        let mut fallback = None;
+        let mut further = Vec::new();
+        for (condition, other) in reversals_of(&take, offers, bills) {
+            let Some(mut pick) = other.filter(|_| fallback.is_none()) else {
+                further.push(condition);
+                continue;
+            };
+            let mut cluster = None;
+            for (own, _) in reversals_of(&pick, &condition.remove_from(offers)?, bills) {
+                further.push(own);
+                if condition.is_about_topic() && own.is_about_cluster() {
+                    pick.narrow_to(own);
+                    cluster = Some(own);
+                }
             }
+            take.narrow_to(condition);
+            fallback = Some(Fallback {
+                condition,
+                pick,
+                cluster,
+            });
         }
+
         let mut other_conditions: Vec<_> = Condition::iter().collect();
-        other_conditions.retain(|&other| further.iter().any(|found| found.condition == other));
+        other_conditions.retain(|other| further.contains(other));
         Some(Self {
             take,
             fallback,
@@ -113,23 +130,25 @@ impl Recommendation {
     }
 }
 
-/// The conditions without which another system than `pick` is taken, each with that other pick.
-fn reversals_of(pick: &Pick, offers: &[Offer], bills: Bills) -> Vec<Fallback> {
-    let mut reversals: Vec<Fallback> = Vec::new();
+/// The conditions without which the system of `pick` isn't taken, each with what is taken then.
+fn reversals_of(pick: &Pick, offers: &[Offer], bills: Bills) -> Vec<(Condition, Option<Pick>)> {
+    let mut reversals = Vec::new();
     for condition in Condition::iter() {
         // Whoever needs a tuned cluster needs a cluster.
-        let last = reversals.last().map(|found| found.condition);
-        if condition == Condition::RunsCluster && last == Some(Condition::RunsTunedCluster) {
+        if condition == Condition::RunsCluster
+            && let Some((Condition::RunsTunedCluster, _)) = reversals.last()
+        {
             continue;
         }
-        if let Some(changed) = condition.remove_from(offers)
-            && let Some(other) = Pick::among(&changed, bills)
-            && other.client != pick.client
+        let Some(changed) = condition.remove_from(offers) else {
+            continue;
+        };
+        let other = Pick::among(&changed, bills);
+        if other
+            .as_ref()
+            .is_none_or(|other| other.client != pick.client)
         {
-            reversals.push(Fallback {
-                condition,
-                pick: other,
-            });
+            reversals.push((condition, other));
         }
     }
     reversals
@@ -138,13 +157,9 @@ fn reversals_of(pick: &Pick, offers: &[Offer], bills: Bills) -> Vec<Fallback> {
 impl Pick {
     /// The fastest of the offers that no other one clearly undercuts. Of equals, it is the first.
     fn among(offers: &[Offer], bills: Bills) -> Option<Self> {
-        let quotes: Vec<_> = offers
-            .iter()
-            .map(|offer| offer.price.quote(bills))
-            .collect();
         let mut cheapest = Vec::new();
-        for (offer, quote) in offers.iter().zip(&quotes) {
-            if !quotes.iter().any(|other| other.is_clearly_below(quote)) {
+        for offer in offers {
+            if !offers.iter().any(|other| other.undercuts(offer, bills)) {
                 cheapest.push(offer);
             }
         }
@@ -159,6 +174,13 @@ impl Pick {
             usd: fastest.price.shown(),
             is_by_speed: cheapest.len() > 1,
         })
+    }
+
+    /// Only the low end of Kafka's estimate is for a tuned cluster.
+    fn narrow_to(&mut self, condition: Condition) {
+        if let (Condition::RunsTunedCluster, Some(usd)) = (condition, &mut self.usd) {
+            usd.highest = usd.lowest;
+        }
     }
 
     fn to_json(&self) -> Value {
@@ -176,17 +198,27 @@ impl Condition {
         matches!(self, Self::KeptForAMonth | Self::Uncompressed)
     }
 
+    pub(crate) fn is_about_cluster(self) -> bool {
+        matches!(self, Self::RunsTunedCluster | Self::RunsCluster)
+    }
+
     /// The offers for the case that this condition doesn't hold; `None` if they are unknown.
     fn remove_from(self, offers: &[Offer]) -> Option<Vec<Offer>> {
         let mut changed = offers.to_vec();
-        if self == Self::PricedStoreMeetsObjective {
-            changed.retain(|offer| !offer.is_measured_elsewhere);
+        match self {
+            Self::PricedStoreMeetsObjective => changed.retain(|offer| !offer.is_measured_elsewhere),
+            // The library has no retention.
+            Self::KeptForAMonth => {
+                changed.retain(|offer| offer.price.client() != Some(Client::Deltalake));
+            }
+            _ => {}
         }
         for offer in &mut changed {
             match &mut offer.price {
                 Price::Store {
                     traffic,
                     shares_machines,
+                    ..
                 } => match self {
                     Self::NeedsTheMachines => *shares_machines = true,
                     Self::KeptForAMonth => **traffic = traffic.or_retention(WEEK),

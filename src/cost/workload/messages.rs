@@ -69,8 +69,8 @@ impl Messages {
         }
     }
 
-    /// The messages with the compression that a run has counted, unless that was known before. Returns
-    /// `None` if it stays unknown.
+    /// The messages with the compression that a run has counted, unless that was known before.
+    /// Returns `None` if it stays unknown.
     pub(crate) fn counted_in(&self, step: &StepReport) -> Option<Self> {
         let producer = &step.producer;
         if producer.committed == 0 {

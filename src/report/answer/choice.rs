@@ -2,8 +2,10 @@
 
 use super::Body;
 use super::example_programs::ExamplePrograms;
+use super::explain::Focus;
 use super::money::rows::bill_remark;
 use super::money::{CostFinding, obstacle_clause};
+use super::variants::clauses::sustained_clause;
 use super::wording::verb;
 use crate::base::amounts::{dollars_between, listed};
 use crate::cost::{Condition, Pick, Recommendation};
@@ -17,28 +19,36 @@ use crate::spec::variant::{CLIENT, TRANSPORT, distinct};
 const BY_SPEED: &str = "where the costs don't decide, the lower p99 does";
 
 impl Body {
-    /// Puts the choice before the verdict. It takes the place of other comparisons.
-    pub(super) fn add_choice(&mut self, choice: &Choice, results: &ResultSet) {
-        let words = ChoiceWords {
-            choice,
-            sweeps: &results.sweeps,
-        };
-        // A sweep beside Kafka says up to which rate each side passes.
-        if !(matches!(results.kind, Kind::Transports) && words.has_several_rates()) {
-            self.verdict = words.standings(results);
+    /// `on_store` is the store's best run at the rate of the choice.
+    pub(super) fn of_choice(choice: &Choice, on_store: Focus, results: &ResultSet) -> Option<Self> {
+        let sweeps = &results.sweeps;
+        let words = ChoiceWords { choice, sweeps };
+        let mut body;
+        if matches!(results.kind, Kind::Transports) {
+            body = Self::of_transports(on_store, sweeps.last()?)?;
+            body.findings.costs = None;
+            // With several rates, that verdict says up to which one each side passes.
+            if !words.has_several_rates() {
+                body.verdict = words.standings(results);
+            }
+        } else {
+            body = Self::of_each_variant(&on_store, sweeps, &results.conclusion.contests);
+            body.verdict = words.standings(results);
+            if words.has_several_rates() {
+                body.facts.push(sustained_clause(sweeps));
+            }
         }
-        self.recommendation = words.recommendation();
+        body.recommendation = words.recommendation();
 
-        let findings = &mut self.findings;
-        findings.costs = None;
-        if let Some(comparison) = self.comparison.take() {
-            findings.details.add(comparison);
-        }
+        let findings = &mut body.findings;
         if let Some(obstacle) = choice.obstacle {
             findings.conditions.add(obstacle_clause(obstacle));
         }
         if let Some(recommendation) = &choice.recommendation {
-            if recommendation.picks().any(|pick| pick.is_by_speed) {
+            if recommendation
+                .picks()
+                .any(|pick| pick.is_by_speed && pick.usd.is_some())
+            {
                 findings.conditions.add(BY_SPEED);
             }
             for note in notes_on_conditions(recommendation) {
@@ -48,7 +58,8 @@ impl Body {
 
         let picks = choice.picks().into_iter();
         let mut runs = picks.filter_map(|index| words.run(index));
-        self.example_programs = runs.find_map(ExamplePrograms::of_run);
+        body.example_programs = runs.find_map(ExamplePrograms::of_run);
+        Some(body)
     }
 }
 
@@ -56,8 +67,10 @@ impl Body {
 /// their own.
 pub(super) fn notes_on_conditions(recommendation: &Recommendation) -> Vec<String> {
     let mut notes = Vec::new();
+    let fallback = recommendation.fallback.as_ref();
+    let named = fallback.and_then(|fallback| fallback.cluster);
     for &condition in &recommendation.other_conditions {
-        if condition != Condition::PricedStoreMeetsObjective {
+        if condition != Condition::PricedStoreMeetsObjective && Some(condition) != named {
             let clause = if_clause(condition);
             notes.push(format!("the choice also depends on whether {clause}"));
         }
@@ -123,7 +136,7 @@ impl<'a> ChoiceWords<'a> {
             clauses.extend(taken.map(|clause| opening + &clause));
             if let Some(fallback) = fallback {
                 let opening = otherwise(fallback.condition);
-                let taken = self.pick(&fallback.pick, None, "");
+                let taken = self.pick(&fallback.pick, fallback.cluster, "");
                 clauses.extend(taken.map(|clause| format!("{opening} {clause}")));
             }
         }
@@ -133,18 +146,16 @@ impl<'a> ChoiceWords<'a> {
     /// `take Kafka if you already run a cluster: $43 to $228 a month`.
     fn pick(&self, pick: &Pick, condition: Option<Condition>, unit: &str) -> Option<String> {
         let run = self.run(pick.id)?;
-        let is_about_priced_store = run.measured.has_store()
-            && (!run.is_measured_elsewhere()
-                || condition == Some(Condition::PricedStoreMeetsObjective));
+        let is_about_priced_store = condition == Some(Condition::PricedStoreMeetsObjective);
 
         let mut name = self.sweeps[pick.id].name.clone();
-        if is_about_priced_store {
+        if run.measured.has_store() {
+            let mut system = run.measured.client.to_string();
+            if is_about_priced_store || !run.is_measured_elsewhere() {
+                system += &format!(" on {}", run.priced_store());
+            }
             let settings = run.info.origin.variant.without(CLIENT).without(TRANSPORT);
-            name = settings.qualify(&format!(
-                "{} on {}",
-                run.measured.client,
-                run.priced_store()
-            ));
+            name = settings.qualify(&system);
         }
         let mut clause = format!("take {name}");
         if let Some(condition) = condition {
@@ -152,6 +163,9 @@ impl<'a> ChoiceWords<'a> {
         }
 
         let Some(usd) = pick.usd else {
+            if pick.is_by_speed {
+                clause += ", since it is faster and the costs can't be compared";
+            }
             return Some(clause);
         };
         let mut mark = "";
@@ -159,14 +173,11 @@ impl<'a> ChoiceWords<'a> {
         if run.measured.has_store() {
             mark = run.cost.mark();
             remark += run.cost.pace();
-            if condition != Some(Condition::PricedStoreMeetsObjective) {
+            if !is_about_priced_store {
                 remark += &bill_remark(run);
             }
         } else if run.info.pricing.broker_usd_per_month.is_none()
-            && !matches!(
-                condition,
-                Some(Condition::RunsTunedCluster | Condition::RunsCluster)
-            )
+            && !condition.is_some_and(Condition::is_about_cluster)
         {
             remark += " + machines";
         }
@@ -218,7 +229,7 @@ impl<'a> ChoiceWords<'a> {
 
         let mut contests = results.conclusion.contests.iter();
         if let Some(failed) =
-            contests.find(|other| other.winner.is_none() && other.rate != self.choice.rate)
+            contests.find(|other| other.winner().is_none() && other.rate != self.choice.rate)
         {
             let fails = verb("fail", failed.decision);
             clause += &format!("; the store {fails} at {}", failed.rate.grouped());

@@ -2,9 +2,9 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! No mark is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
-//! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `choice` puts before it
-//! which candidate to take, and `headline` then builds the headline. `explain` collects the findings
-//! about a sweep, and `findings` chooses those that the short answer shows.
+//! `capacity`, `tune`, `variants`, `transports`, `choice`, `several` and `loss`. `headline` then
+//! builds the headline. `explain` collects the findings about a sweep, and `findings` chooses those
+//! that the short answer shows.
 
 pub(super) mod aging;
 pub(super) mod blame;
@@ -114,9 +114,6 @@ impl ResultSet {
         let mut body = self.body(lead).ok_or(ReadError::NothingToAnswer)?;
         let has_costs = conclusion.choice.is_some() || body.findings.costs.is_some();
         self.add_common_findings(&mut body.findings);
-        if let Some(choice) = &conclusion.choice {
-            body.add_choice(choice, self);
-        }
         if let Some(run) = self.sweeps[lead.sweep].run_at(lead.rate)
             && has_costs
             && let Some(clause) = other_store_clause(run)
@@ -163,6 +160,9 @@ impl ResultSet {
             shown: sweep.run_at(lead.rate)?,
             failed: lead.failed_rate.and_then(|rate| sweep.run_at(rate)),
         };
+        if let Some(choice) = &self.conclusion.choice {
+            return Body::of_choice(choice, focus, self);
+        }
         Some(match (lead.theme, &self.kind) {
             (Theme::Loss, _) => Body::of_loss(&focus),
             (Theme::Ranking, _) | (_, Kind::SideBySide) => Body::side_by_side(sweeps, lead.rate),
@@ -171,7 +171,7 @@ impl ResultSet {
             }
             (_, Kind::Sweep | Kind::Capacity(_)) => Body::of_rate(&focus, sweep.verdict()),
             (_, Kind::Tuning) => Body::of_tuning(&focus, sweeps, contests.first()?),
-            (_, Kind::Variants) => Body::of_variants(&focus, sweeps, &self.conclusion),
+            (_, Kind::Variants) => Body::of_variants(&focus, sweeps, contests),
             (_, Kind::Runs) => Body::of_runs(&focus, sweeps, lead),
             (_, Kind::Comparison(comparison)) => {
                 Body::of_comparison(sweeps, comparison, lead.rate)?

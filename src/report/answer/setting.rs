@@ -69,7 +69,8 @@ fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
     conditions
 }
 
-/// Describes the messages and the settings. It adds the roles and the rate if all runs agree in them.
+/// Describes the messages and the settings. It adds the roles and the rate if all runs agree in
+/// them.
 fn workload(sweeps: &[Sweep]) -> String {
     let infos: Vec<_> = sweeps.iter().map(Sweep::info).collect();
     let mut clause = workload_clause(&infos);

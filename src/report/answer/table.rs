@@ -240,15 +240,21 @@ impl Table {
         let mut rows = Vec::new();
         for (sweep, run) in runs {
             let mut row = columns.row(sweep, run);
-            row.push("choice", choice_cell(results, sweep, &run.measured));
+            // The headline of a choice names the candidate to take.
+            if !columns.has_candidates {
+                row.push("choice", choice_cell(results, sweep, &run.measured));
+            }
             rows.push(row);
         }
         Self::new(rows)
     }
 }
 
-/// Marks a variant that is the cheapest of several to meet the objective.
+/// Marks a variant that is the cheapest of several to meet the objective, or that can't be chosen.
 fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String {
+    if !sweep.carries_topic() {
+        return "for reference".to_owned();
+    }
     let conclusion = &results.conclusion;
     let has_loss = conclusion
         .lead
@@ -257,12 +263,11 @@ fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String 
         return String::new();
     }
     let is_winner = conclusion.contests.iter().any(|contest| {
-        let winner = contest.winner.map(|index| &results.sweeps[index].name);
+        let winner = contest.winner().map(|index| &results.sweeps[index].name);
         contest.alternatives > 1 && contest.rate == step.rate && winner == Some(&sweep.name)
     });
     let best = sweep.info().word_for_winner();
-    // The headline of a choice names the candidate to take.
-    if !is_winner || conclusion.choice.is_some() {
+    if !is_winner {
         String::new()
     } else if sweep.first().kafka_runs.is_empty() {
         format!("{best} to pass")

@@ -21,7 +21,7 @@ impl Body {
             sweep: &unlabelled,
             ..*focus
         };
-        let mut body = match contest.winner {
+        let mut body = match contest.winner() {
             Some(_) => Self::of_cheapest(&own, sweeps),
             None => Self::of_failed_tuning(&own, contest),
         };

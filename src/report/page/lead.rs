@@ -12,6 +12,7 @@ use super::timelines::Timelines;
 use super::variants::latency_over_option;
 use crate::base::amounts::{latency, three_digits};
 use crate::base::units::Rate;
+use crate::judge::choice::Choice;
 use crate::judge::{Kind, ResultSet, Sweep};
 use crate::report::answer::Answer;
 use crate::results::result::Outcome;
@@ -49,7 +50,15 @@ impl LeadKind {
                 over_rates(curves, (has_choice || !answer.costs_more()).then_some(rate))
             }
             Self::OverCost => trade_off(curves, rate, results.conclusion.winner()),
-            Self::ByCandidate => cost_against_latency(curves, rate, &results.conclusion.picks()),
+            Self::ByCandidate => {
+                let mut picks = results.conclusion.picks();
+                // The chart has no amounts for another retention or compression.
+                let choice = results.conclusion.choice.as_ref();
+                if choice.is_some_and(Choice::falls_back_on_another_topic) {
+                    picks.truncate(1);
+                }
+                cost_against_latency(curves, rate, &picks)
+            }
             Self::ByRun => by_run(curves, rate),
             Self::ByVariant => latency_over_option(curves, rate),
             Self::OverTime => over_time(curves.sweeps, rate),

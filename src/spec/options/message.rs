@@ -34,7 +34,6 @@ pub struct MessageArgs {
 
     /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
     /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
-    /// or Kafka's compression.type
     #[arg(long, value_name = "RATIO", value_parser = parse_ratio, conflicts_with = "payload")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression_ratio: Option<f64>,

@@ -3,9 +3,13 @@
 mod bench;
 mod properties;
 
+use std::path::Path;
+
 use bench::{Bench, Candidate, KAFKA, LIBRARY, OURS};
 
 use crate::base::system::machine::MachineLoad;
+use crate::judge::ResultSet;
+use crate::report::short_answer;
 use crate::spec::store::StoreKind;
 
 /// On S3, for a topic that costs $54 on a tuned Kafka, and $201 on a default one.
@@ -88,10 +92,67 @@ fn a_retention_that_was_not_given_is_a_condition_if_a_week_reverses_the_choice()
 
     for words in [
         "Take s3mq on S3 if you keep messages for a month: $150 a month.",
-        "With --retention 7d, take Kafka: ",
-        "also depends on whether you already run a tuned cluster",
+        "With --retention 7d, take Kafka if you already run a tuned cluster: ",
     ] {
         assert!(answer.to_string().contains(words), "{answer}");
+    }
+}
+
+#[test]
+fn the_library_is_not_advised_for_a_retention_that_it_cannot_keep() {
+    let library = Candidate {
+        p99_ms: 300,
+        usd: 100.0,
+        ..LIBRARY
+    };
+    let mut bench = bench(&[ours(100.0), library]);
+    bench.flags.clear();
+
+    let answer = bench.answer();
+
+    for words in [
+        "Take deltalake on S3 if you keep messages for a month",
+        "With --retention 7d, take s3mq",
+    ] {
+        assert!(answer.headline().contains(words), "{answer}");
+    }
+}
+
+#[test]
+fn the_json_has_a_condition_that_leaves_nothing_to_take() {
+    let too_slow = Candidate {
+        p99_ms: 2_000,
+        ..KAFKA
+    };
+    let on_minio = Bench {
+        store: StoreKind::Other,
+        ..bench(&[ours(20.0), too_slow])
+    };
+
+    let results = ResultSet::of(&on_minio.experiment());
+
+    let json = results.conclusion.choice.unwrap().to_json();
+    let conditions = &json["choice"]["other_conditions"];
+    assert_eq!(conditions[0], "priced_store_meets_objective");
+}
+
+#[test]
+fn the_answer_for_the_topic_of_the_guide_fits_on_a_screen() {
+    let bench = Bench {
+        flags: "--average-rate 1500 --keys 20000 --subscription billing --subscription audit \
+                --subscription-type key_shared --consumers 2 --lease-seconds 45 \
+                --ack-interval-ms 5000 --retention 7d --producers 3 --group-commit"
+            .to_owned(),
+        ..bench(&[ours(100.0), LIBRARY, KAFKA])
+    };
+    let results = ResultSet::of(&bench.experiment());
+    let report = Path::new("results/report.html");
+
+    let text = short_answer(&bench.answer(), &results, Some(report)).to_string();
+
+    assert!(text.lines().count() <= 20, "{text}");
+    for line in text.lines() {
+        assert!(line.chars().count() <= 100, "{text}");
     }
 }
 
@@ -204,7 +265,7 @@ fn a_tuning_neither_rejects_nor_recommends_an_interval_that_missed_under_load() 
     let mut experiment = bench(&[OURS, overloaded]).experiment();
     experiment.record.command = crate::results::record::CommandKind::Tune;
 
-    let answer = crate::judge::ResultSet::of(&experiment).answer().unwrap();
+    let answer = ResultSet::of(&experiment).answer().unwrap();
 
     assert_eq!(answer.mark(), '?', "{answer}");
     assert!(

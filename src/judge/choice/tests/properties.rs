@@ -86,8 +86,9 @@ fn no_run_is_taken_if_another_is_clearly_faster_and_cheaper() {
         let taken = bench.candidates[taken];
 
         for &other in &bench.candidates {
-            // The library's bill depends on how much it has slowed, so it is never clearly low.
-            if other.client != Some(Client::Deltalake)
+            // The library's bill depends on how much it has slowed, so it is never clearly below
+            // that of another system.
+            if (other.client != Some(Client::Deltalake) || other.client == taken.client)
                 && bench.is_eligible(other)
                 && let (Some(usd), Some(taken_usd)) = (bench.usd(other), bench.usd(taken))
             {
@@ -165,9 +166,10 @@ fn the_headline_the_table_and_the_json_agree() {
                 "seed {seed}"
             );
         }
-        if answer.mark() == '✓' {
-            assert_eq!(json["is_decided"], true, "seed {seed}: {answer}");
-        }
+        let first_line = headline.lines().next().unwrap();
+        let is_decided = first_line.starts_with("take ");
+        assert_eq!(json["is_decided"], is_decided, "seed {seed}: {answer}");
+        assert!(is_decided || answer.mark() != '✓', "seed {seed}: {answer}");
     }
 }
 
@@ -193,9 +195,10 @@ fn the_chart_marks_every_candidate_that_met_the_objective() {
         );
         let picks = results.conclusion.picks();
         assert_eq!(chart.contains(">take<"), !picks.is_empty(), "seed {seed}");
+        let headline = results.answer().unwrap().headline().to_owned();
         assert_eq!(
             chart.contains(">otherwise<"),
-            picks.len() == 2,
+            headline.contains("Otherwise take"),
             "seed {seed}"
         );
     }

@@ -106,7 +106,7 @@ fn kafka_is_billed_for_the_topics_codec_whichever_its_client_had() {
             step.transport = TransportKind::Kafka;
             let mut on_kafka = Run::just_measured(&info, step);
 
-            on_store.add_kafka_run(&mut on_kafka);
+            crate::judge::costs::pair_runs(&mut on_kafka, &mut [&mut on_store]);
 
             let in_row = on_kafka.kafka_cost().unwrap();
             let compared = on_store.cost_comparison().unwrap().kafka_cost();

@@ -109,23 +109,28 @@ impl PlannedRate<'_> {
 
     /// Names the cheaper side for another retention or compression, if that is the other side.
     fn other_case(self) -> Option<String> {
-        let Fallback { condition, pick } = self.recommendation()?.fallback?;
+        let Fallback {
+            condition,
+            pick,
+            cluster,
+        } = self.recommendation()?.fallback?;
         if !condition.is_about_topic() {
             return None;
         }
         let usd = pick.usd?;
         let opening = otherwise(condition);
+        let amount = dollars_between(usd.lowest, usd.highest);
+        let kafka = self.name_of_kafka();
         Some(if pick.client.is_some() {
-            let amount = dollars_between(usd.lowest, usd.highest);
-            format!(
-                "{opening} {} is cheaper: {amount} a month",
-                self.store_name()
-            )
+            let store = self.store_name();
+            format!("{opening} {store} is cheaper: {amount} a month")
+        } else if let Some(cluster) = cluster {
+            let cluster = if_clause(cluster);
+            format!("{opening} {kafka} is cheaper if {cluster}: {amount} a month")
         } else {
-            let amount = self.amount_on_kafka(usd);
             format!(
-                "{opening} {} can be cheaper: {amount}",
-                self.name_of_kafka()
+                "{opening} {kafka} is cheaper: {}",
+                self.amount_on_kafka(usd)
             )
         })
     }

@@ -48,7 +48,7 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
     if decision == Decision::Missed {
         worst.retain(|contest| contest.decision == decision);
     } else {
-        worst.retain(|contest| contest.winner.is_none());
+        worst.retain(|contest| contest.winner().is_none());
     }
     if worst.is_empty() {
         let meets = verb("meet", decision);
@@ -113,7 +113,7 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     let first = &sweeps[contests[0].entrants[0]];
     let noun = noun_for(first);
     let best = first.info().word_for_winner();
-    if contests.iter().all(|contest| contest.winner.is_none()) {
+    if contests.iter().all(|contest| contest.winner().is_none()) {
         let lowest = contests[0].rate.grouped();
         let above = if contests.len() > 1 { " or above" } else { "" };
         let maybe = maybe_in(contests);
@@ -121,8 +121,8 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     }
 
     let mut stretches = Vec::new();
-    for stretch in contests.chunk_by(|a, b| a.winner == b.winner) {
-        let winner = match stretch[0].winner {
+    for stretch in contests.chunk_by(|a, b| a.winner() == b.winner()) {
+        let winner = match stretch[0].winner() {
             Some(index) => sweeps[index].name.clone(),
             None => format!("{}none", maybe_in(stretch)),
         };
@@ -133,7 +133,7 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
         });
     }
     if stretches.len() > MAX_LISTED {
-        if let Some(lost) = contests.iter().find(|contest| contest.winner.is_none()) {
+        if let Some(lost) = contests.iter().find(|contest| contest.winner().is_none()) {
             return format!(
                 "{}no {noun} {goal} at {}/s; the table marks the {best} elsewhere",
                 maybe(lost.decision),
@@ -146,7 +146,7 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
         );
     }
     let winners = listed(&stretches);
-    let won = contests.iter().filter(|contest| contest.winner.is_some());
+    let won = contests.iter().filter(|contest| contest.winner().is_some());
     let decision = won.map(|contest| contest.decision).min();
     let is = is_or_may_be(decision.unwrap_or(Decision::Met));
     format!("the {best} {noun} that {goal} {is} {winners}")
@@ -186,7 +186,8 @@ fn objective_name(contests: &[Contest], sweeps: &[Sweep]) -> String {
 
 /// Says up to which rate each variant is sustained: `MinIO sustains 70,000 messages/s with 100 ms,
 /// and 250,000 messages/s (the highest rate tried) with 1000 ms`.
-pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
+pub(in crate::report::answer) fn sustained_clause(all: &[Sweep]) -> String {
+    let sweeps = &alternatives(all);
     let first = sweeps[0];
     let clients = distinct(sweeps.iter().map(|sweep| sweep.first().measured.client));
     let store = if clients.len() == 1 {
@@ -205,6 +206,13 @@ pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
     }
     let sustains = verb("sustain", decision);
     format!("{store} {sustains} {}", sustained_rates(sweeps))
+}
+
+fn alternatives(sweeps: &[Sweep]) -> Vec<&Sweep> {
+    sweeps
+        .iter()
+        .filter(|sweep| sweep.is_alternative())
+        .collect()
 }
 
 fn is_undecided(run: &Run) -> bool {
@@ -282,7 +290,8 @@ fn sustained_rate(sweep: &Sweep) -> String {
 }
 
 /// Says what the varied options change at a rate: the latency, and the cost if it is shown.
-pub(super) fn difference_clauses(sweeps: &[&Sweep], rate: Rate) -> Vec<String> {
+pub(super) fn difference_clauses(all: &[Sweep], rate: Rate) -> Vec<String> {
+    let sweeps = &alternatives(all);
     let find = |figure| Difference::find(figure, sweeps, rate);
     let mut differences =
         Vec::from_iter(find(Figure::Percentile(99.0)).or(find(Figure::Percentile(50.0))));

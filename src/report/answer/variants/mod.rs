@@ -1,6 +1,6 @@
 //! The answer of a bench with several variants, each of which has one sweep.
 
-mod clauses;
+pub(super) mod clauses;
 
 use self::clauses::{difference_clauses, objective_clause, sustained_clause};
 use super::explain::{Focus, Relevance, store_conditions};
@@ -8,7 +8,7 @@ use super::finding_list::Subject;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
-use crate::judge::conclusion::Conclusion;
+use crate::judge::contest::Contest;
 use crate::judge::sweep::Sweep;
 use crate::report::answer::example_programs::ExamplePrograms;
 
@@ -18,26 +18,13 @@ const MAX_VARIANTS_WITH_FIGURES: usize = 2;
 impl Body {
     /// Says up to which rate each variant is sustained. With an objective, the answer first says
     /// which variants meet it. `chosen` is on the variant that a reader would choose.
-    pub(super) fn of_variants(chosen: &Focus, sweeps: &[Sweep], conclusion: &Conclusion) -> Self {
-        let contests = &conclusion.contests;
-        let gated: Vec<_> = sweeps
-            .iter()
-            .filter(|sweep| sweep.variant.is_gated())
-            .collect();
-
-        let mut body = Self::default();
+    pub(super) fn of_variants(chosen: &Focus, sweeps: &[Sweep], contests: &[Contest]) -> Self {
+        let mut body = Self::of_each_variant(chosen, sweeps, contests);
         if chosen.shown.objective.is_empty() {
-            body.verdict = sustained_clause(&gated);
+            body.verdict = sustained_clause(sweeps);
         } else {
             body.verdict = objective_clause(contests, sweeps);
-            // With one rate, the table of the candidates has all that this clause would say.
-            if conclusion.choice.is_none() || contests.len() > 1 {
-                body.facts.push(sustained_clause(&gated));
-            }
-            for contest in contests {
-                body.findings
-                    .add_rivals(&Subject::default().at(contest.rate), contest, sweeps);
-            }
+            body.facts.push(sustained_clause(sweeps));
             // One program can't stand for several workloads.
             if contests
                 .iter()
@@ -47,15 +34,25 @@ impl Body {
             }
         }
         // The short answer has room for one difference.
-        let mut differences = difference_clauses(&gated, chosen.shown.rate()).into_iter();
+        let mut differences = difference_clauses(sweeps, chosen.shown.rate()).into_iter();
         body.comparison = differences.next();
         for clause in differences {
             body.findings.details.add(clause);
         }
-        body.show_figures_of(chosen, sweeps);
-        if conclusion.choice.is_none() {
-            body.compare_costs_of(chosen);
+        body.compare_costs_of(chosen);
+        body
+    }
+
+    /// The key figures, and the findings about each variant.
+    pub(super) fn of_each_variant(chosen: &Focus, sweeps: &[Sweep], contests: &[Contest]) -> Self {
+        let mut body = Self::default();
+        if !chosen.shown.objective.is_empty() {
+            for contest in contests {
+                let subject = Subject::default().at(contest.rate);
+                body.findings.add_rivals(&subject, contest, sweeps);
+            }
         }
+        body.show_figures_of(chosen, sweeps);
 
         // The short answer has few remarks, so the chosen variant comes first.
         let mut chosen_first: Vec<_> = sweeps.iter().collect();
@@ -102,7 +99,7 @@ impl Body {
             let name = &chosen.sweep.name;
             findings
                 .conditions
-                .add(format!("costs are compared for {name}"));
+                .add_first(format!("costs are compared for {name}"));
         }
     }
 }

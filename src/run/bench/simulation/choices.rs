@@ -18,15 +18,15 @@ fn draw(seed: u64) -> Bench {
     let mut choose = |options: &[&'static str]| *options.choose(random).unwrap();
     let flags = [
         "--seconds-to-stream 80 --autocommit-duration-ms 4000",
-        choose(&["--message-size 2KB", "--message-size 20KB"]),
-        choose(&["", "--retention 1d", "--retention 90d"]),
+        choose(&["--message-size 2KB", "--message-size 100KB"]),
+        choose(&["", "--retention 1d", "--retention 180d"]),
         choose(&["", "--data-compression zstd --compression-ratio 3"]),
         choose(&["", "--average-rate 5"]),
         choose(&["", "--producers 2"]),
         choose(&["", "--consumers 2", "--subscription a --lease-seconds 45"]),
     ];
     let mut bench = Bench::at(random.random_range(5..25), &flags.join(" "));
-    bench.info.goals.objective = vec!["p99<30s".to_owned()];
+    bench.info.goals.objective = vec!["p50<30s".to_owned()];
     bench
 }
 
@@ -49,14 +49,13 @@ fn taken_by(bench: &Bench) -> Option<Client> {
         sweep_of("the store", [&on_store], &bench.info),
         sweep_of("Kafka", [&on_kafka], &info),
     ];
-    let conclusion = ResultSet::concluded(Kind::Transports, sweeps, &[]).conclusion;
-    conclusion
-        .choice
-        .unwrap()
-        .recommendation
-        .unwrap()
-        .take
-        .client
+    let results = ResultSet::concluded(Kind::Transports, sweeps, &[]);
+    let answer = results.answer().unwrap();
+    let choice = results.conclusion.choice.unwrap();
+    let Some(recommendation) = choice.recommendation else {
+        panic!("{answer}");
+    };
+    recommendation.take.client
 }
 
 #[test]
@@ -77,5 +76,6 @@ fn a_plan_and_a_bench_agree_if_the_sides_are_a_third_apart() {
         assert_eq!(taken_by(&bench), planned.take.client, "seed {seed}");
         taken.push(planned.take.client);
     }
-    assert!(taken.contains(&None) && taken.contains(&Some(Client::S3mq)));
+    assert!(taken.contains(&None), "{taken:?}");
+    assert!(taken.contains(&Some(Client::S3mq)), "{taken:?}");
 }
