@@ -13,6 +13,7 @@ use super::given_file::{self, cannot_use};
 use crate::console::advice::quoted;
 use crate::console::terminal::eprint_warning;
 use crate::spec::options::{DeadlineArgs, value_name};
+use crate::spec::setting::{Setting, SettingArg};
 use crate::tools::run_with_grace;
 use crate::transport::delta::{connect_offering_creation, connect_store};
 use s3mq_queue::command::{SharedPreflight, check_before_cleanup, check_store, ensure_bucket};
@@ -78,7 +79,7 @@ pub struct StorageArgs {
     pub create_bucket: bool,
 
     /// Disable hedged requests (a second copy of an unusually slow GET or data PUT)
-    #[arg(long)]
+    #[arg(long, setting = Setting::NoHedging)]
     pub no_hedging: bool,
 
     /// Timeouts.

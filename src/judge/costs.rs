@@ -9,7 +9,7 @@ use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::Outcome;
 use crate::results::settings::is_same_workload;
-use crate::spec::variant::TRANSPORT;
+use crate::spec::setting::Setting;
 
 /// A run on Kafka, with which the store's run of the same rate is compared.
 #[derive(Clone, Debug)]
@@ -77,9 +77,9 @@ pub(crate) fn pair_runs(kafka: &mut Run, on_stores: &mut [&mut Run]) {
 
 /// Whether two sweeps have the same workload, and agree in the varied options that both have.
 fn carry_the_same_topic(store: &Sweep, kafka: &Sweep) -> bool {
-    let variant = store.variant.without(TRANSPORT);
+    let variant = store.variant.without(Setting::Transport);
     let agree = variant.options.iter().all(|option| {
-        let on_kafka = kafka.variant.get(&option.name);
+        let on_kafka = kafka.variant.get(option.setting);
         on_kafka.is_none_or(|other| other == option)
     });
     agree && is_same_workload(store.info(), kafka.info())

@@ -10,20 +10,20 @@ use crate::judge::sweep::Sweep;
 use crate::judge::words::interval_name;
 use crate::results::scope::Scope;
 use crate::results::settings::{differing_settings, display_name};
+use crate::spec::setting::Setting;
 
 /// The most characters of a name that the answer's table shows in full.
 pub(crate) const MAX_NAME_CHARS: usize = 27;
 
-/// The commit interval, as results name it.
-const INTERVAL: &str = "autocommit_duration_ms";
-
 /// Settings whose defaults follow from the commit interval and the duration.
-const DERIVED_FROM_TIMING: [&str; 2] = ["poll_interval_ms", "warmup_seconds"];
+const DERIVED_FROM_TIMING: [Setting; 2] = [Setting::PollIntervalMs, Setting::WarmupSeconds];
 
 /// Renames the sweeps if their settings tell them apart, or else tell their sets apart.
 pub(crate) fn name_by_settings(sweeps: &mut [Sweep]) {
     let differences = chosen_differences(sweeps);
-    let is_named_by_interval = differences.first().is_some_and(|name| name == INTERVAL);
+    let is_named_by_interval = differences
+        .first()
+        .is_some_and(|name| name == Setting::CommitInterval.field());
     let Some(labels) = labels(sweeps, &differences) else {
         return;
     };
@@ -81,8 +81,11 @@ fn chosen_differences(sweeps: &[Sweep]) -> BTreeSet<String> {
     let mut names = differing_settings(&settings, Scope::FiguresAndTags);
 
     names.remove("measured_seconds");
-    if names.contains(INTERVAL) || names.contains("seconds_to_stream") {
-        names.retain(|name| !DERIVED_FROM_TIMING.contains(&name.as_str()));
+    if names.contains(Setting::CommitInterval.field()) || names.contains(Setting::Duration.field())
+    {
+        for setting in DERIVED_FROM_TIMING {
+            names.remove(setting.field());
+        }
     }
     if names.contains("store") {
         names.retain(|name| !follows_from_store(name));
@@ -102,23 +105,33 @@ enum Phrase {
     Unset(String),
 }
 
-fn phrase(setting: &str, sweep: &Sweep) -> Phrase {
+fn phrase(field: &str, sweep: &Sweep) -> Phrase {
     let info = sweep.info();
-    let name = display_name(setting.trim_prefix("tags."));
-    let value = match sweep.rates[0].settings().by_name().remove(setting) {
+    let setting = Setting::stored_in(field);
+    let name = match setting {
+        Some(_) => field.replace(['_', '.'], " "),
+        None => display_name(field.trim_prefix("tags.")),
+    };
+    let value = match sweep.rates[0].settings().by_name().remove(field) {
         Some(value) if value != "false" => value,
         _ => return Phrase::Unset(format!("no {name}")),
     };
 
     let text = match setting {
-        "producers" | "consumers" | "tables" | "keys" if value == "1" => {
-            format!("1 {}", setting.trim_end_matches('s'))
+        Some(Setting::Producers | Setting::Consumers | Setting::Tables | Setting::Keys) => {
+            let noun = if value == "1" {
+                name.trim_end_matches('s')
+            } else {
+                &name
+            };
+            format!("{value} {noun}")
         }
-        "producers" | "consumers" | "tables" | "keys" => format!("{value} {setting}"),
-        INTERVAL => interval_name(info.spec.commit_interval()),
-        "seconds_to_stream" => format!("runs of {} s", info.spec.timing.duration),
-        "message_bytes" => format!("{} bytes", grouped(info.spec.topic.message.bytes() as u64)),
-        "store" => match &info.environment.store_model {
+        Some(Setting::CommitInterval) => interval_name(info.spec.commit_interval()),
+        Some(Setting::Duration) => format!("runs of {} s", info.spec.timing.duration),
+        Some(Setting::MessageSize) => {
+            format!("{} bytes", grouped(info.spec.topic.message.bytes() as u64))
+        }
+        None if field == "store" => match &info.environment.store_model {
             Some(model) => format!("modelled {}", model.name),
             None => sweep.first().label().to_owned(),
         },

@@ -21,7 +21,8 @@ use crate::results::record::CommandKind;
 use crate::results::scope::Scope;
 use crate::results::settings::{differing_settings, is_same_workload};
 use crate::spec::assertion::Assertion;
-use crate::spec::variant::{CLIENT, TRANSPORT, distinct};
+use crate::spec::setting::Setting;
+use crate::spec::variant::distinct;
 
 /// How the sweeps of a result set relate to each other.
 pub(crate) enum Kind {
@@ -212,7 +213,10 @@ impl ResultSet {
         };
         if matches!(kind, Kind::Variants) {
             sweeps = one_sweep_for_each(sweeps);
-            if sweeps.iter().all(|sweep| sweep.variant.has_only(TRANSPORT)) {
+            if sweeps
+                .iter()
+                .all(|sweep| sweep.variant.has_only(Setting::Transport))
+            {
                 kind = Kind::Transports;
             }
         }
@@ -360,7 +364,10 @@ fn arrange_candidates(sweeps: &mut [Sweep]) {
         if run.measured.has_store() && sweep.carries_topic() {
             name += &format!(" on {}", run.name());
         }
-        let others = sweep.variant.without(CLIENT).without(TRANSPORT);
+        let others = sweep
+            .variant
+            .without(Setting::Client)
+            .without(Setting::Transport);
         sweep.name = others.qualify(&name);
         sweep.is_named_by_interval = false;
         for run in &mut sweep.rates {

@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::Outcome;
-use crate::spec::variant::{COMMIT_INTERVAL, sort_by_variant};
+use crate::spec::setting::Setting;
+use crate::spec::variant::sort_by_variant;
 
 /// Puts the runs of each variant next to each other.
 pub(crate) fn group_by_variant(runs: &mut [Sweep]) {
@@ -21,7 +22,7 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
         run.name = run.info().variant_name();
         let first_option = run.variant.options.first();
         run.is_named_by_interval =
-            first_option.is_some_and(|option| option.name == COMMIT_INTERVAL);
+            first_option.is_some_and(|option| option.setting == Setting::CommitInterval);
         match sweeps.last_mut() {
             Some(sweep) if sweep.variant == run.variant => {
                 sweep.has_worst_runs = true;

@@ -4,8 +4,8 @@ use super::run::Run;
 use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
+use crate::spec::setting::Setting;
 use crate::spec::store::StoreKind;
-use crate::spec::variant::GROUP_COMMIT;
 
 impl Run {
     /// The store's region, if the prices are for another region of the same provider.
@@ -124,7 +124,7 @@ impl RunInfo {
     /// mentions it.
     pub(crate) fn variant_name(&self) -> String {
         let mut name = self.origin.variant.to_string();
-        if self.spec.has_group_commit() && self.origin.variant.get(GROUP_COMMIT).is_none() {
+        if self.spec.has_group_commit() && self.origin.variant.get(Setting::GroupCommit).is_none() {
             name += " with group commit";
         }
         name

@@ -15,7 +15,7 @@ use crate::console::wrap::wrapped;
 use crate::cost::Stored;
 use crate::cost::plan::{Plan, RatePlan, Replay};
 use crate::spec::options::MAX_LOCAL_PROCESSES;
-use crate::spec::variant::COMMIT_INTERVAL;
+use crate::spec::setting::Setting;
 
 const MINIMUM_COST: &str =
     "The minimum cost is what the data files and one commit per interval would cost alone.";
@@ -99,7 +99,7 @@ impl DryRun<'_> {
 
     /// Names the variant of a plan in brackets; empty if there is only one plan.
     fn variant_note(&self, plan: &Plan) -> String {
-        if plan.variant.has_only(COMMIT_INTERVAL) {
+        if plan.variant.has_only(Setting::CommitInterval) {
             return format!(" (commit interval {})", plan.variant);
         }
         plan.variant.qualify("")

@@ -11,7 +11,8 @@ use crate::report::answer::Tone;
 use crate::results::record::ComparedFigure;
 use crate::results::result::StepReport;
 use crate::spec::info::RunInfo;
-use crate::spec::variant::{COMMIT_INTERVAL, varied_names};
+use crate::spec::setting::Setting;
+use crate::spec::variant::varied_settings;
 
 /// All tables and notes of each sweep.
 pub(crate) fn details(results: &ResultSet) -> String {
@@ -71,9 +72,9 @@ fn simulation_notes(info: &RunInfo, runs: &[Run]) -> Vec<String> {
 }
 
 pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
-    let heading = match varied_names(figures.iter().map(|row| &row.variant))[..] {
+    let heading = match varied_settings(figures.iter().map(|row| &row.variant))[..] {
         [] => None,
-        [COMMIT_INTERVAL] => Some("commit interval"),
+        [Setting::CommitInterval] => Some("commit interval"),
         _ => Some("variant"),
     };
     let mut rows = Vec::new();
@@ -143,7 +144,7 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> Styled {
     let rows = comparison_rows(&figures);
     let tones = comparison_tones(&figures);
     // The rate and the figure name a row, after the variant if there is one.
-    let has_variants = !varied_names(figures.iter().map(|row| &row.variant)).is_empty();
+    let has_variants = !varied_settings(figures.iter().map(|row| &row.variant)).is_empty();
     let name_columns = 2 + usize::from(has_variants);
     text.append(&table_of_outcomes(&rows, &tones, name_columns));
 

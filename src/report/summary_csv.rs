@@ -11,7 +11,7 @@ use crate::results::events::Purpose;
 use crate::results::result::StepReport;
 use crate::spec::info::RunInfo;
 use crate::spec::options::{CommitInterval, value_name};
-use crate::spec::variant::varied_names;
+use crate::spec::variant::varied_settings;
 
 /// The bytes of the file; empty if there are no runs.
 pub(crate) fn summary_csv(runs: &[Run]) -> Vec<u8> {
@@ -29,15 +29,15 @@ pub(crate) struct SummedSweep {
 /// for each varied option.
 pub(crate) fn summary_of_variants(sweeps: &[&SummedSweep]) -> Vec<u8> {
     let runs = sweeps.iter().flat_map(|sweep| &sweep.runs);
-    let names = varied_names(runs.map(|run| &run.info.origin.variant));
+    let settings = varied_settings(runs.map(|run| &run.info.origin.variant));
     let mut rows = Vec::new();
     for sweep in sweeps {
         for run in &sweep.runs {
             let mut row = SummaryRow::new(run);
             row.count("repetition", sweep.repetition.into());
-            for name in &names {
-                let column = format!("vary_{}", name.replace('-', "_"));
-                let option = run.info.origin.variant.get(name);
+            for &setting in &settings {
+                let column = format!("vary_{}", setting.flag().replace('-', "_"));
+                let option = run.info.origin.variant.get(setting);
                 row.text(&column, option.map_or("", |option| &option.value));
             }
             add_client(&mut row, &run.info);

@@ -10,8 +10,9 @@ use crate::results::result::StepReport;
 use crate::results::scope::{Scope, blank_defaults_of_client};
 use crate::spec::Topic;
 use crate::spec::client::Client;
-use crate::spec::info::{RunInfo, option_of_setting};
+use crate::spec::info::RunInfo;
 use crate::spec::options::PollPolicy;
+use crate::spec::setting::option_of_field;
 use crate::spec::store::{comparable_header, refitted_model};
 use crate::spec::variant::distinct;
 
@@ -263,15 +264,14 @@ pub(crate) fn refit_note(runs: &[Settings]) -> Option<String> {
     Some(format!("the store model {name} was refitted in s3mq 0.1.7"))
 }
 
-/// The name of a setting as a user knows it: by its option if that is spelled differently, and
-/// otherwise in words.
+/// The name of a setting as a user knows it: by its option if it has one, and otherwise in words.
 pub(crate) fn display_name(name: &str) -> String {
-    option_of_setting(name).unwrap_or_else(|| name.replace(['_', '.'], " "))
+    option_of_field(name).unwrap_or_else(|| name.replace(['_', '.'], " "))
 }
 
 /// Like [`display_name`], for the middle of a sentence, where a field's name needs quotes.
 pub(crate) fn quoted_name(name: &str) -> String {
-    option_of_setting(name).unwrap_or_else(|| format!("`{name}`"))
+    option_of_field(name).unwrap_or_else(|| format!("`{name}`"))
 }
 
 /// The Kafka client defaults that the builds of some runs had and others lacked, as `KEY=VALUE`.

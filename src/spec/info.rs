@@ -348,19 +348,3 @@ impl RunInfo {
         }
     }
 }
-
-/// The option behind a field of the results, if the two are spelled differently.
-pub(crate) fn option_of_setting(name: &str) -> Option<String> {
-    if let Some(property) = name.strip_prefix("kafka.settings.") {
-        return Some(format!("--kafka-config {property}"));
-    }
-    let option = match name {
-        "autocommit_duration_ms" => "--commit-interval (ms)",
-        "seconds_to_stream" => "--duration (s)",
-        "until_decided" => "--duration auto",
-        "message_bytes" => "--message-size (bytes)",
-        "subscription.more_names" => "--subscription",
-        _ => return None,
-    };
-    Some(option.to_owned())
-}

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::options::CommitInterval;
 use crate::base::exit::Failure;
 use crate::base::units::count;
+use crate::spec::setting::{Setting, SettingArg};
 use s3mq_queue::DataCompression;
 
 /// Which cluster is used, and how.
@@ -25,22 +26,28 @@ pub(crate) struct KafkaArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) kafka_topic: Option<String>,
 
-    /// Partitions of the topics that a bench creates, and of the estimate of Kafka's cost [default:
-    /// 6, or the number of consumers in a group if that is more]
-    #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
-          value_parser = count::<u16>(1..=10_000))]
+    /// Partitions of the topics that a bench creates, and of the estimate of Kafka's cost
+    #[arg(
+        long,
+        setting = Setting::KafkaPartitions,
+        conflicts_with = "kafka_topic",
+        value_parser = count::<u16>(1..=10_000)
+    )]
     pub(crate) kafka_partitions: Option<u16>,
 
-    /// Replicas of each partition of the topics that a bench creates [default: 3, or the number of
-    /// brokers if that is less]
-    #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
-          value_parser = count::<u16>(1..=1000))]
+    /// Replicas of each partition of the topics that a bench creates
+    #[arg(
+        long,
+        setting = Setting::KafkaReplicationFactor,
+        conflicts_with = "kafka_topic",
+        value_parser = count::<u16>(1..=1000)
+    )]
     pub(crate) kafka_replication_factor: Option<u16>,
 
     /// A property of librdkafka, such as linger.ms=0; may be repeated, and overrides
     /// --kafka-properties. If Kafka doesn't run, only linger.ms counts, for the estimate of its
     /// cost
-    #[arg(long, value_name = "KEY=VALUE", hide_env_values = true)]
+    #[arg(long, setting = Setting::KafkaConfig, value_name = "KEY=VALUE", hide_env_values = true)]
     pub(crate) kafka_config: Vec<Property>,
 
     /// Properties of librdkafka, one KEY=VALUE a line, as `kcat -F` takes them. Put passwords here

@@ -10,6 +10,7 @@ pub(crate) mod options;
 pub(crate) mod prices;
 mod resolve;
 pub(crate) mod role;
+pub(crate) mod setting;
 pub(crate) mod settings;
 pub(crate) mod store;
 mod stored;

@@ -9,20 +9,16 @@ use serde::{Deserialize, Serialize};
 use super::TransportKind;
 use super::client::Client;
 use super::options::CommitInterval;
+use super::setting::{Setting, Unit};
 use crate::base::units::{Seconds, parse_bytes, parse_count, parse_ms, parse_number};
-
-pub(crate) const CLIENT: &str = "client";
-pub(crate) const COMMIT_INTERVAL: &str = "commit-interval";
-pub(crate) const GROUP_COMMIT: &str = "group-commit";
-pub(crate) const TRANSPORT: &str = "transport";
-/// The options that take seconds, although their names don't say so.
-const DURATIONS: [&str; 3] = ["duration", "retention", "consumer-pause"];
 
 /// The value of one varied option.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct VariedOption {
     /// The option's name, without dashes in front.
-    pub(crate) name: String,
+    #[serde(rename = "name")]
+    #[schemars(with = "String")]
+    pub(crate) setting: Setting,
     /// The value, as the option takes it.
     pub(crate) value: String,
 }
@@ -30,7 +26,8 @@ pub(crate) struct VariedOption {
 /// Two spellings of a value are equal, such as `1KB` and `1000B`, or `1s` and `1000ms`.
 impl PartialEq for VariedOption {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name && (self.value == other.value || self.meaning() == other.meaning())
+        self.setting == other.setting
+            && (self.value == other.value || self.meaning() == other.meaning())
     }
 }
 
@@ -42,23 +39,23 @@ pub(crate) enum Meaning<'a> {
 }
 
 impl VariedOption {
-    pub(crate) fn new(name: &str, value: &str) -> Self {
+    pub(crate) fn new(setting: Setting, value: &str) -> Self {
         Self {
-            name: name.to_owned(),
+            setting,
             value: value.to_owned(),
         }
     }
 
     pub(crate) fn interval(interval: CommitInterval) -> Self {
-        Self::new(COMMIT_INTERVAL, &interval.with_unit())
+        Self::new(Setting::CommitInterval, &interval.with_unit())
     }
 
     pub(crate) fn client(client: Client) -> Self {
-        Self::new(CLIENT, &client.to_string())
+        Self::new(Setting::Client, &client.to_string())
     }
 
     pub(crate) fn transport(transport: TransportKind) -> Self {
-        Self::new(TRANSPORT, &transport.to_string())
+        Self::new(Setting::Transport, &transport.to_string())
     }
 
     /// The value in millionths of its option's unit; `None` if it isn't a number.
@@ -66,20 +63,16 @@ impl VariedOption {
         let text = self.value.as_str();
         let whole = |count: u64| u128::from(count) * 1_000_000;
         let fractional = |number: f64| (number * 1e6).round() as u128;
-        let plain = parse_number(text)
-            .filter(|number| *number >= 0.0)
-            .map(fractional);
-        // Only the option tells whether `2m` is two minutes or two million.
-        let exact = if self.name == COMMIT_INTERVAL || self.name.ends_with("-ms") {
-            parse_ms(text).ok().map(whole)
-        } else if DURATIONS.contains(&self.name.as_str()) || self.name.ends_with("-seconds") {
-            text.parse().ok().map(Seconds::as_f64).map(fractional)
-        } else {
-            // A size comes last, since 1.4 would be rounded to a whole byte.
-            let size = parse_bytes(text).ok().map(whole);
-            parse_count(text).map(whole).or(plain).or(size)
+        // Only the setting tells whether `2m` is two minutes or two million.
+        let exact = match self.setting.unit() {
+            Unit::None => return None,
+            Unit::Ms => parse_ms(text).ok().map(whole),
+            Unit::Seconds => text.parse().ok().map(Seconds::as_f64).map(fractional),
+            Unit::Bytes => parse_bytes(text).ok().map(whole),
+            Unit::Number | Unit::Count | Unit::PerSecond => parse_count(text).map(whole),
         };
-        exact.or(plain)
+        let plain = parse_number(text).filter(|number| *number >= 0.0);
+        exact.or(plain.map(fractional))
     }
 
     pub(crate) fn meaning(&self) -> Meaning<'_> {
@@ -91,7 +84,7 @@ impl VariedOption {
 
     /// The value as tables and charts show it.
     pub(crate) fn shown_value(&self) -> String {
-        if self.name == COMMIT_INTERVAL
+        if self.setting == Setting::CommitInterval
             && let Ok(CommitInterval::Ms(ms)) = self.value.parse()
         {
             return format!("{ms} ms");
@@ -104,10 +97,10 @@ impl VariedOption {
     fn directory_part(&self) -> String {
         let is_unsafe = |c: char| !c.is_alphanumeric() && c != '.';
         let value = self.value.replace(is_unsafe, "-");
-        match self.name.as_str() {
-            COMMIT_INTERVAL => format!("interval-{value}"),
-            TRANSPORT => value,
-            name => format!("{name}-{value}"),
+        match self.setting {
+            Setting::CommitInterval => format!("interval-{value}"),
+            Setting::Transport => value,
+            setting => format!("{setting}-{value}"),
         }
     }
 }
@@ -115,9 +108,9 @@ impl VariedOption {
 /// Formats the option as `producers=4`. An interval and a transport are clear without a name.
 impl fmt::Display for VariedOption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.name.as_str() {
-            COMMIT_INTERVAL | TRANSPORT => f.write_str(&self.shown_value()),
-            name => write!(f, "{name}={}", self.value),
+        match self.setting {
+            Setting::CommitInterval | Setting::Transport => f.write_str(&self.shown_value()),
+            setting => write!(f, "{setting}={}", self.value),
         }
     }
 }
@@ -135,13 +128,13 @@ impl Variant {
         self.options.is_empty()
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&VariedOption> {
-        self.options.iter().find(|option| option.name == name)
+    pub(crate) fn get(&self, setting: Setting) -> Option<&VariedOption> {
+        self.options.iter().find(|option| option.setting == setting)
     }
 
-    /// Whether `name` is the only varied option.
-    pub(crate) fn has_only(&self, name: &str) -> bool {
-        matches!(self.options.as_slice(), [only] if only.name == name)
+    /// Whether `setting` is the only varied option.
+    pub(crate) fn has_only(&self, setting: Setting) -> bool {
+        matches!(self.options.as_slice(), [only] if only.setting == setting)
     }
 
     pub(crate) fn with(&self, option: VariedOption) -> Self {
@@ -150,19 +143,19 @@ impl Variant {
         variant
     }
 
-    pub(crate) fn without(&self, name: &str) -> Self {
+    pub(crate) fn without(&self, setting: Setting) -> Self {
         let mut variant = self.clone();
-        variant.options.retain(|option| option.name != name);
+        variant.options.retain(|option| option.setting != setting);
         variant
     }
 
     /// The options that make this variant a workload of its own. Variants with the same workload
     /// are alternatives: the user may choose any of them.
     pub(crate) fn workload(&self) -> Self {
-        self.without(COMMIT_INTERVAL)
-            .without(GROUP_COMMIT)
-            .without(CLIENT)
-            .without(TRANSPORT)
+        self.without(Setting::CommitInterval)
+            .without(Setting::GroupCommit)
+            .without(Setting::Client)
+            .without(Setting::Transport)
     }
 
     /// Whether the objective and `--fail-on` apply to this variant. Kafka beside a store is only a
@@ -185,8 +178,8 @@ impl Variant {
     /// The variant for programs to read: `producers=4 commit-interval=100ms`.
     pub(crate) fn to_text(&self) -> String {
         let mut pairs = Vec::new();
-        for VariedOption { name, value } in &self.options {
-            pairs.push(format!("{name}={value}"));
+        for VariedOption { setting, value } in &self.options {
+            pairs.push(format!("{setting}={value}"));
         }
         pairs.join(" ")
     }
@@ -208,10 +201,10 @@ impl fmt::Display for Variant {
     }
 }
 
-/// The names of all options that these variants have.
-pub(crate) fn varied_names<'a>(variants: impl IntoIterator<Item = &'a Variant>) -> Vec<&'a str> {
+/// All settings that these variants have.
+pub(crate) fn varied_settings<'a>(variants: impl IntoIterator<Item = &'a Variant>) -> Vec<Setting> {
     let options = variants.into_iter().flat_map(|variant| &variant.options);
-    distinct(options.map(|option| option.name.as_str()))
+    distinct(options.map(|option| option.setting))
 }
 
 /// Sorts items by the values of their variants. Words come first, such as the interval `auto`, in the
@@ -247,19 +240,20 @@ mod tests {
 
     #[test]
     fn values_sort_by_what_they_mean_to_their_option() {
-        for (name, values) in [
-            ("retention", ["2m", "3600", "7d"]),
-            ("compression-ratio", ["1.2", "1.4", "4"]),
-            ("nack-rate", ["0", "0.1", "0.2"]),
-            ("keys", ["900k", "2m", "3000000"]),
-            ("message-size", ["900", "1KB", "1KiB"]),
-            ("ack-interval-ms", ["500", "1s", "1500"]),
+        for (setting, values) in [
+            (Setting::Retention, ["2m", "3600", "7d"]),
+            (Setting::CompressionRatio, ["1.2", "1.4", "4"]),
+            (Setting::NackRate, ["0", "0.1", "0.2"]),
+            (Setting::Keys, ["900k", "2m", "3000000"]),
+            (Setting::MessageSize, ["900", "1KB", "1KiB"]),
+            (Setting::AckIntervalMs, ["500", "1s", "1500"]),
         ] {
-            let quantities = values.map(|value| VariedOption::new(name, value).quantity().unwrap());
+            let quantities =
+                values.map(|value| VariedOption::new(setting, value).quantity().unwrap());
 
             assert!(
                 quantities.is_sorted_by(|a, b| a < b),
-                "{name}: {quantities:?}"
+                "{setting}: {quantities:?}"
             );
         }
     }

@@ -15,6 +15,7 @@ use crate::run::bench::{duration, tune};
 use crate::spec::assertion::Assertion;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
+use crate::spec::setting::Setting;
 use crate::spec::variant::Variant;
 use crate::spec::{RunSpec, TransportKind};
 
@@ -64,7 +65,7 @@ fn duration_option(option: clap::Arg) -> clap::Arg {
 }
 
 pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
-    if given.origin("commit-interval") == OptionOrigin::Flag {
+    if given.origin(Setting::CommitInterval) == OptionOrigin::Flag {
         return Err(Failure::usage(
             "tune chooses --commit-interval itself: give --commit-intervals to try",
         ));
@@ -81,7 +82,7 @@ pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Fa
         spec
     };
     let slowest_run = with_slowest(args.setup.unchecked_spec(TransportKind::Delta));
-    if given.origin("duration") == OptionOrigin::Default
+    if given.origin(Setting::Duration) == OptionOrigin::Default
         && let Some(needed) =
             duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
         && slowest_run.timing.duration < needed

@@ -2,7 +2,8 @@
 //! it, its place in the help, and whether it can vary. The help, the refusals, `--vary` and
 //! `--config` read these declarations.
 //!
-//! The option's field in an `Args` type only parses and describes its value. Several of those types
+//! An option that results record is a [`Setting`](crate::spec::setting::Setting), which has its unit
+//! and its default. The option's field in an `Args` type only parses and describes its value. Several of those types
 //! belong to layers that know nothing of commands. A test checks that the fields and the
 //! declarations agree.
 
@@ -21,9 +22,11 @@ use crate::spec::TransportKind;
 static DECLARATIONS: LazyLock<Vec<Declaration>> = LazyLock::new(options::all);
 
 /// The declaration of the option called `name`. Another program's options get the defaults.
-pub(super) fn declared(name: &str) -> &'static Declaration {
+pub(super) fn declared(name: impl AsRef<str>) -> &'static Declaration {
     static UNDECLARED: Declaration = Declaration::new("");
-    let found = DECLARATIONS.iter().find(|option| option.name == name);
+    let found = DECLARATIONS
+        .iter()
+        .find(|option| option.name == name.as_ref());
     found.unwrap_or(&UNDECLARED)
 }
 
@@ -242,8 +245,8 @@ impl Declaration {
 
 /// Declares an option that these `commands` take, with both transports and both clients. It can't
 /// vary.
-fn option(name: &'static str, heading: Heading, commands: Commands) -> Declaration {
-    Declaration::new(name).also(heading, commands)
+fn option(name: impl Into<&'static str>, heading: Heading, commands: Commands) -> Declaration {
+    Declaration::new(name.into()).also(heading, commands)
 }
 
 // The clauses of a declaration.

@@ -16,6 +16,7 @@ use super::values::{
     is_snapshot,
 };
 use super::{Declaration, IfUnused, lacks, option};
+use crate::spec::setting::Setting;
 
 pub(super) fn all() -> Vec<Declaration> {
     let topics = [
@@ -95,7 +96,7 @@ fn workload() -> Vec<Declaration> {
     vec![
         option("vary", Workload, &[SWEEPS])
             .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
-        option("duration", Workload, &[RUNS, PRODUCER])
+        option(Setting::Duration, Workload, &[RUNS, PRODUCER])
             .own_client_if(is_auto, lacks::AUTO_DURATION)
             .own_to_tune()
             .varies()
@@ -103,19 +104,19 @@ fn workload() -> Vec<Declaration> {
             .summary(&[RUNS, PRODUCER], "Length of a run"),
         option("messages", Workload, &[PRODUCER])
             .summary(&[PRODUCER], "How many to send, instead of a duration"),
-        option("producers", Workload, &[RUNS, CONSUMER])
+        option(Setting::Producers, Workload, &[RUNS, CONSUMER])
             .also(General, &[PRELOAD])
             .varies()
             .summary(&[RUNS], "Producer processes")
             .summary(&[CONSUMER], "Or after this many producers have ended")
             .summary(&[PRELOAD], "Imitate this many producers"),
-        option("consumers", Workload, &[RUNS])
+        option(Setting::Consumers, Workload, &[RUNS])
             .varies()
             .summary(&[RUNS], "Consumer processes"),
-        option("tables", Workload, &[RUNS]).varies(),
-        option("arrival", Workload, &[RUNS, PRODUCER]).varies(),
-        option("seed", Workload, &[RUNS, PRODUCER]).varies(),
-        option("consumer-pause", Workload, &[RUNS]).varies(),
+        option(Setting::Tables, Workload, &[RUNS]).varies(),
+        option(Setting::Arrival, Workload, &[RUNS, PRODUCER]).varies(),
+        option(Setting::Seed, Workload, &[RUNS, PRODUCER]).varies(),
+        option(Setting::ConsumerPause, Workload, &[RUNS]).varies(),
         option("schedule-share", Workload, &[PRODUCER]),
         option("start-on-stdin", General, &[PRODUCER]),
         option("producer-id", General, &[PRODUCER]),
@@ -126,19 +127,20 @@ fn workload() -> Vec<Declaration> {
 fn messages() -> Vec<Declaration> {
     let message = |name| option(name, Messages, &[RUNS, PRODUCER]).varies();
     vec![
-        message("message-size").summary(&[RUNS, PRODUCER], "Size of a message: 300B, 1KiB"),
-        message("payload"),
-        message("payload-file").summary(&[RUNS, PRODUCER], "Send your own messages, one a line"),
-        message("payload-format"),
-        message("compression-ratio").summary(&[PLAN], "How well your messages compress: 4"),
-        message("keys").summary(&[PRODUCER], "Give messages one of this many keys"),
+        message(Setting::MessageSize).summary(&[RUNS, PRODUCER], "Size of a message: 300B, 1KiB"),
+        message(Setting::Payload),
+        message(Setting::PayloadFile)
+            .summary(&[RUNS, PRODUCER], "Send your own messages, one a line"),
+        message(Setting::PayloadFormat),
+        message(Setting::CompressionRatio).summary(&[PLAN], "How well your messages compress: 4"),
+        message(Setting::Keys).summary(&[PRODUCER], "Give messages one of this many keys"),
         // A user of `send` may have exported the variable.
-        message("key")
+        message(Setting::Key)
             .also(General, &[PIPES])
             .without_variable_in(&[RUNS, PRODUCER]),
-        message("key-distribution"),
-        message("partition-by"),
-        message("schema")
+        message(Setting::KeyDistribution),
+        message(Setting::PartitionBy),
+        message(Setting::Schema)
             .also(General, &[SEND])
             .own_client(lacks::ROWS)
             .summary(
@@ -150,7 +152,9 @@ fn messages() -> Vec<Declaration> {
 }
 
 fn table() -> Vec<Declaration> {
-    let table = |name, commands| option(name, Table, commands).only(Delta);
+    fn table(name: impl Into<&'static str>, commands: Commands) -> Declaration {
+        option(name, Table, commands).only(Delta)
+    }
     vec![
         option("lake-path", General, &[ROLES, PIPES, UPKEEP, CHECKPOINT])
             .without_variable_in(&[CLEAN])
@@ -166,19 +170,19 @@ fn table() -> Vec<Declaration> {
             .summary(&[CHECK], "Where to write test objects")
             .summary(&[CLEAN], "Delete all queues in this prefix, real ones too"),
         // A command that predicts has to read the option, or it would answer for another client.
-        table("client", &[RUNS, ROLES])
+        table(Setting::Client, &[RUNS, ROLES])
             .hidden_in(&[PLAN, SEARCHES])
             .varies()
             .summary(&[BENCH, ROLES], "s3mq, or the ordinary deltalake library"),
         // `tune` chooses the interval itself.
-        table("commit-interval", &[RUNS, ROLES, SEND])
+        table(Setting::CommitInterval, &[RUNS, ROLES, SEND])
             .varies()
             .value(Variants)
             .skipped_by(&[TUNE], is_any)
             .replaced_by(&[CAPACITY], is_list_of_intervals)
             .summary(&[SWEEPS, CAPACITY, PRODUCER, SEND], "Time between commits")
             .summary(&[CONSUMER], "The producers' time between commits"),
-        table("group-commit", &[RUNS, PRODUCER, SEND])
+        table(Setting::GroupCommit, &[RUNS, PRODUCER, SEND])
             .also(General, &[PRELOAD])
             .own_client_if(is_on, lacks::GROUP_COMMIT)
             .own_to_tune()
@@ -186,10 +190,10 @@ fn table() -> Vec<Declaration> {
             .without_variable_in(&[SEND])
             .summary(&[PLAN], "Let one producer commit for all")
             .summary(&[SEND], "Share commits with other senders"),
-        table("checkpoint-interval", &[RUNS, PRODUCER])
+        table(Setting::CheckpointInterval, &[RUNS, PRODUCER])
             .also(General, &[PRELOAD])
             .varies(),
-        table("retention", &[RUNS, PRODUCER])
+        table(Setting::Retention, &[RUNS, PRODUCER])
             .also(General, &[MAINTAIN])
             .own_client(lacks::RETENTION)
             .prices_kafka()
@@ -198,12 +202,12 @@ fn table() -> Vec<Declaration> {
         option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
             .own_client(lacks::RETENTION)
             .summary(&[MAINTAIN], "Wait for subscriptions"),
-        table("preload-versions", &[RUNS]).varies(),
+        table(Setting::PreloadVersions, &[RUNS]).varies(),
         table("append-to-existing", &[PRODUCER, SEND])
             .also(General, &[PRELOAD, CHECKPOINT])
             .own_client(lacks::OTHER_TABLES),
-        table("data-encoding", &[RUNS, PRODUCER]).varies(),
-        table("data-compression", &[RUNS, PRODUCER, SEND])
+        table(Setting::DataEncoding, &[RUNS, PRODUCER]).varies(),
+        table(Setting::DataCompression, &[RUNS, PRODUCER, SEND])
             .prices_kafka()
             .varies()
             .summary(&[PLAN, SEND], "none, lz4 or zstd"),
@@ -230,9 +234,9 @@ fn consuming() -> Vec<Declaration> {
         option("pause-seconds", General, &[CONSUMER]),
         option("pause-after-seconds", General, &[CONSUMER]),
         option("wait-timeout-seconds", Timeouts, &[CONSUMER]),
-        option("drain-timeout-seconds", Timeouts, &[RUNS, CONSUMER]).varies(),
-        polling("poll").also(General, &[PRODUCER]).varies(),
-        polling("poll-interval-ms").varies(),
+        option(Setting::DrainTimeoutSeconds, Timeouts, &[RUNS, CONSUMER]).varies(),
+        polling(Setting::Poll).also(General, &[PRODUCER]).varies(),
+        polling(Setting::PollIntervalMs).varies(),
         flow("max-inflight-messages"),
         flow("max-inflight-bytes"),
         flow("skip-change-commits").also(General, &[RECEIVE]),
@@ -249,7 +253,7 @@ fn subscription() -> Vec<Declaration> {
     let delivery = |name| common(name).only(Delta);
     let handler = |name| common(name).only(DeltaAlone).if_unused(IfUnused::Refuse);
     vec![
-        common("subscription")
+        common(Setting::Subscription)
             .also(General, &[RECEIVE, STATS, SUBSCRIPTION])
             .summary(&[RUNS], "A consumer group; may be repeated")
             .summary(
@@ -259,27 +263,27 @@ fn subscription() -> Vec<Declaration> {
             .summary(&[RECEIVE], "Read and acknowledge as this subscription")
             .summary(&[STATS], "Show only this subscription")
             .summary(&[SUBSCRIPTION], "The subscription to move or delete"),
-        delivery("subscription-type").also(General, &[RECEIVE]),
-        delivery("ack-interval-ms").also(General, &[RECEIVE]),
-        delivery("lease-seconds").also(General, &[RECEIVE]),
-        delivery("receiver-queue-size"),
-        delivery("max-entries"),
-        delivery("max-read-bytes"),
-        delivery("max-ack-holes"),
-        handler("receivers"),
-        handler("work-time-us"),
-        handler("ack-timeout-seconds"),
-        handler("nack-rate"),
-        handler("nack-delay-ms"),
-        handler("max-redeliveries"),
+        delivery(Setting::SubscriptionType).also(General, &[RECEIVE]),
+        delivery(Setting::AckIntervalMs).also(General, &[RECEIVE]),
+        delivery(Setting::LeaseSeconds).also(General, &[RECEIVE]),
+        delivery(Setting::ReceiverQueueSize),
+        delivery(Setting::MaxEntries),
+        delivery(Setting::MaxReadBytes),
+        delivery(Setting::MaxAckHoles),
+        handler(Setting::Receivers),
+        handler(Setting::WorkTimeUs),
+        handler(Setting::AckTimeoutSeconds),
+        handler(Setting::NackRate),
+        handler(Setting::NackDelayMs),
+        handler(Setting::MaxRedeliveries),
     ]
 }
 
 fn measurement() -> Vec<Declaration> {
     vec![
-        option("interval-seconds", Measurement, &[RUNS, ROLES]),
+        option(Setting::IntervalSeconds, Measurement, &[RUNS, ROLES]),
         option("percentiles", Measurement, &[RUNS, CONSUMER]),
-        option("warmup-seconds", Measurement, &[RUNS, CONSUMER]),
+        option(Setting::WarmupSeconds, Measurement, &[RUNS, CONSUMER]),
         option("log-frequency", Measurement, &[CONSUMER]),
         option("round-trips", General, &[CHECK]).only(Delta),
     ]
@@ -318,15 +322,15 @@ fn output() -> Vec<Declaration> {
 
 fn cost() -> Vec<Declaration> {
     vec![
-        option("average-rate", Cost, &[RUNS])
+        option(Setting::AverageRate, Cost, &[RUNS])
             .summary(&[RUNS], "Average rate, for storage and cost"),
         // A bench runs on one store, but a plan needs none.
-        option("prices", Cost, &[RUNS])
+        option(Setting::Prices, Cost, &[RUNS])
             .only(Delta)
             .prices_kafka()
             .varies_in(&[PLAN])
             .summary(&[RUNS], "The store's prices"),
-        option("broker-cost-per-month", Cost, &[RUNS])
+        option(Setting::BrokerCostPerMonth, Cost, &[RUNS])
             .summary(&[RUNS], "What a broker would cost instead"),
     ]
 }
@@ -353,7 +357,9 @@ fn embedded_store() -> Vec<Declaration> {
 
 fn store() -> Vec<Declaration> {
     const SHOWING: Commands = &[BENCH, SEARCHES, ROLES, PIPES, UPKEEP, CHECK, WORKER];
-    let store = |name| option(name, Store, &[RUNS, ROLES, PIPES, UPKEEP, TOOLS]).only(DeltaOrFleet);
+    fn store(name: impl Into<&'static str>) -> Declaration {
+        option(name, Store, &[RUNS, ROLES, PIPES, UPKEEP, TOOLS]).only(DeltaOrFleet)
+    }
     let timeout = |name| {
         option(name, Timeouts, &[RUNS, ROLES, PIPES])
             .also(Store, &[UPKEEP, TOOLS])
@@ -374,21 +380,24 @@ fn store() -> Vec<Declaration> {
         store("ca-cert"),
         store("insecure"),
         store("create-bucket").summary(&[CHECK], "Create the bucket if it doesn't exist"),
-        store("no-hedging").only(Delta).varies(),
-        timeout("request-timeout-seconds"),
-        timeout("retry-timeout-seconds"),
-        timeout("stall-timeout-seconds"),
+        store(Setting::NoHedging).only(Delta).varies(),
+        timeout(Setting::RequestTimeoutSeconds),
+        timeout(Setting::RetryTimeoutSeconds),
+        timeout(Setting::StallTimeoutSeconds),
     ]
 }
 
 fn kafka() -> Vec<Declaration> {
     const SHOWING: Commands = &[BENCH, CAPACITY, CHECK];
-    let kafka =
-        |name| option(name, Kafka, &[RUNS, ROLES, CHECK, CLEAN, WORKER]).only(Transports::Kafka);
-    let profiled = |name| kafka(name).also(General, &[PROFILE]);
+    fn kafka(name: impl Into<&'static str>) -> Declaration {
+        option(name, Kafka, &[RUNS, ROLES, CHECK, CLEAN, WORKER]).only(Transports::Kafka)
+    }
+    fn profiled(name: impl Into<&'static str>) -> Declaration {
+        kafka(name).also(General, &[PROFILE])
+    }
     vec![
         // Of two transports, `tune` runs only Delta.
-        option("transport", Kafka, &[RUNS, ROLES, CHECK, CLEAN])
+        option(Setting::Transport, Kafka, &[RUNS, ROLES, CHECK, CLEAN])
             .without_variable_in(&[CLEAN])
             .varies()
             .value(Variants)
@@ -399,12 +408,14 @@ fn kafka() -> Vec<Declaration> {
             .summary(SHOWING, "Kafka's brokers"),
         profiled("kafka-topic"),
         profiled("kafka-properties"),
-        profiled("kafka-config")
+        profiled(Setting::KafkaConfig)
             .value(Properties)
             .prices_kafka()
             .varies(),
-        kafka("kafka-partitions").prices_kafka().varies(),
-        kafka("kafka-replication-factor").prices_kafka().varies(),
+        kafka(Setting::KafkaPartitions).prices_kafka().varies(),
+        kafka(Setting::KafkaReplicationFactor)
+            .prices_kafka()
+            .varies(),
     ]
 }
 

@@ -3,10 +3,11 @@
 use clap::Args;
 
 use crate::spec::client::Client;
+use crate::spec::setting::{Setting, SettingArg};
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ClientFlags {
     /// The code that writes and reads the table
-    #[arg(long, value_enum, ignore_case = true, default_value_t)]
+    #[arg(long, setting = Setting::Client, value_enum, ignore_case = true)]
     pub(crate) client: Client,
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::base::exit::Failure;
 use crate::cli::given_file::{self, TextFiles};
 use crate::spec::options::KeyArgs;
+use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::workload::{KeyColumn, RowTable};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -13,6 +14,7 @@ pub(crate) struct SchemaArgs {
     /// form. The table also gets the column `due_us`, and `key` with --keys. Kafka gets the JSON
     #[arg(
         long,
+        setting = Setting::Schema,
         value_name = "FILE",
         requires = "payload_file",
         conflicts_with = "data_encoding"

@@ -6,14 +6,15 @@ use crate::base::exit::Failure;
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::spec::TransportKind::{self, Delta, Kafka};
 use crate::spec::kafka::{KafkaArgs, Property};
+use crate::spec::setting::{Setting, SettingArg};
 use crate::transport::kafka::Cluster;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TransportArgs {
     /// What carries the messages. With `delta,kafka`, a bench measures both and compares them
-    /// [default: delta]
     #[arg(
         long,
+        setting = Setting::Transport,
         value_enum,
         value_name = "LIST",
         value_delimiter = ',',
@@ -59,7 +60,7 @@ pub(crate) fn names_a_cluster(kafka: &KafkaArgs, given: &GivenOptions) -> bool {
     }
     // Properties from a `--config` file count only if they include a broker's address, because the
     // file may merely describe a topic, for example its compression.
-    if given.origin("kafka-config") == OptionOrigin::File {
+    if given.origin(Setting::KafkaConfig) == OptionOrigin::File {
         return kafka.kafka_config.iter().any(is_broker_address);
     }
     !kafka.kafka_config.is_empty()

@@ -15,7 +15,8 @@ use crate::base::amounts::listed;
 use crate::base::exit::Failure;
 use crate::cli::declarations::{BesideOurs, Lack, declaration_of, declared};
 use crate::spec::client::Client;
-use crate::spec::variant::{CLIENT, distinct};
+use crate::spec::setting::Setting;
+use crate::spec::variant::distinct;
 
 /// A value of an option that the library lacks.
 struct LackedOption {
@@ -32,7 +33,7 @@ pub(super) fn fit_deltalake(
     file: &FileOptions,
 ) -> Result<Option<String>, Failure> {
     let command = given.command.get_name();
-    let client = declared(CLIENT);
+    let client = declared(Setting::Client);
     if !client.is_taken_by(command) || !TransportChoice::new(given).has_delta {
         return Ok(None);
     }
@@ -47,10 +48,13 @@ pub(super) fn fit_deltalake(
         let Some((_, matches)) = combination.matches.subcommand() else {
             continue;
         };
-        if matches.get_one::<Client>(CLIENT) != Some(&Client::Deltalake) {
+        if matches.get_one::<Client>(Setting::Client.flag()) != Some(&Client::Deltalake) {
             has_our_client = true;
         } else if predicts {
-            return Err(cannot_predict(command, source_of(CLIENT, given)));
+            return Err(cannot_predict(
+                command,
+                source_of(Setting::Client.flag(), given),
+            ));
         } else {
             lacked.extend(lacked_options(matches, given));
         }
@@ -70,9 +74,9 @@ pub(super) fn fit_deltalake(
 fn source_of_varied_deltalake(given: &GivenOptions, file: &FileOptions) -> Option<String> {
     for axis in shared_axes(file) {
         if let Some((name, list)) = split_axis(&axis.text)
-            && name.eq_ignore_ascii_case(CLIENT)
+            && name.eq_ignore_ascii_case(Setting::Client.flag())
             && list.split(',').any(is_deltalake)
-            && given.origin(CLIENT) <= axis.origin
+            && given.origin(Setting::Client) <= axis.origin
         {
             return Some(axis.source);
         }
@@ -132,7 +136,7 @@ fn refusal(refused: &[LackedOption], command: &str) -> Failure {
     let runs_beside_ours = refused
         .iter()
         .all(|option| option.lack.beside_ours != BesideOurs::Refused);
-    let alternative = if runs_beside_ours && declared(CLIENT).can_vary_in(command) {
+    let alternative = if runs_beside_ours && declared(Setting::Client).can_vary_in(command) {
         "measure both clients with --vary client=s3mq,deltalake"
     } else {
         "measure only --client s3mq"
@@ -160,7 +164,7 @@ fn left_out_clause(lacked: &[LackedOption]) -> Option<String> {
 
 /// Where the option called `name` is given, unless that is its own flag.
 fn source_of(name: &str, given: &GivenOptions) -> Option<String> {
-    if given.varied.iter().any(|varied| varied == name) {
+    if given.varies(name) {
         return Some("--vary".to_owned());
     }
     given.source_of(option_named(&given.command, name)?)

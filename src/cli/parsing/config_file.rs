@@ -487,7 +487,7 @@ pub(super) fn printed(given: &GivenOptions) -> Option<String> {
     let mut text = String::new();
     for OptionValues { option, values } in option_values(matches, command) {
         let key = option.get_long().unwrap_or_default();
-        if !has_properties(option) && given.varied.iter().any(|name| name == key) {
+        if !has_properties(option) && given.varies(key) {
             continue;
         }
         let values: Vec<_> = values

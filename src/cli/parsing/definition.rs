@@ -5,12 +5,14 @@ use std::ffi::OsString;
 use std::sync::LazyLock;
 
 use clap::{Arg, CommandFactory, Id};
+use strum::IntoEnumIterator;
 
 use super::options::{command_in, name_in, option_named, override_each_other};
 use super::{config_file, help, secrets, values};
 use crate::base::units;
 use crate::cli::declarations::{declaration_of, declared};
 use crate::cli::{Cli, storage};
+use crate::spec::setting::Setting;
 
 impl Cli {
     /// The definition of all commands and their arguments.
@@ -36,32 +38,11 @@ fn with_config_file(command: clap::Command) -> clap::Command {
     }
 }
 
-/// An option that Pathway's benchmark names differently.
-pub(crate) struct RenamedOption {
-    pub(crate) usual_name: &'static str,
-    pub(crate) pathway_name: &'static str,
-}
-
-pub(crate) const RENAMED_OPTIONS: [RenamedOption; 2] = [
-    RenamedOption {
-        usual_name: "commit-interval",
-        pathway_name: "autocommit-duration-ms",
-    },
-    RenamedOption {
-        usual_name: "duration",
-        pathway_name: "seconds-to-stream",
-    },
-];
-
 /// The name that an option has in Pathway's benchmark, or else its only name.
 fn pathway_name(option: &Arg) -> Option<&str> {
-    let aliases = option.get_visible_aliases().unwrap_or_default();
-    for renamed in RENAMED_OPTIONS {
-        if aliases.contains(&renamed.pathway_name) {
-            return Some(renamed.pathway_name);
-        }
-    }
-    option.get_long()
+    let name = option.get_long()?;
+    let renamed = name.parse().ok().and_then(Setting::pathway_flag);
+    Some(renamed.unwrap_or(name))
 }
 
 /// The environment variable for an option's name.
@@ -71,11 +52,11 @@ pub(crate) fn variable_of(name: &str) -> String {
 
 /// Makes the usual name primary and Pathway's name an alias, and accepts underscores for hyphens.
 fn with_aliases(mut option: Arg) -> Arg {
-    for renamed in RENAMED_OPTIONS {
-        if option.get_long() == Some(renamed.pathway_name) {
-            option = option
-                .long(renamed.usual_name)
-                .visible_alias(renamed.pathway_name);
+    for setting in Setting::iter() {
+        if let Some(alias) = setting.pathway_flag()
+            && option.get_long() == Some(alias)
+        {
+            option = option.long(setting.flag()).visible_alias(alias);
         }
     }
 

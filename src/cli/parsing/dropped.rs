@@ -6,13 +6,14 @@ use clap::Arg;
 use super::config_file::{FileOptions, list_text};
 use super::definition::variable_of;
 use super::given_options::{FILE_SOURCE, GivenOptions, option_values};
-use super::options::{clash, is_given, is_switch, option_named};
+use super::options::{clash, is_given, is_switch, option_named, setting_of};
 use super::transports::TransportChoice;
 use super::vary::{shared_axes, split_axis, varied_list};
 use crate::cli::declarations::commands::RUNS;
 use crate::cli::declarations::{self, IfUnused, declaration_of};
 use crate::cli::storage::variable;
-use crate::spec::variant::{COMMIT_INTERVAL, VariedOption};
+use crate::spec::setting::Setting;
+use crate::spec::variant::VariedOption;
 
 /// A clause for each dropped setting.
 pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<String> {
@@ -60,10 +61,10 @@ fn replaced_entry(key: &str, value: &str, given: &GivenOptions) -> Option<String
 fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String> {
     let (name, list) = split_axis(axis)?;
     let mut option = option_named(&given.command, name)?;
-    let name = option.get_long()?;
+    let name = setting_of(option)?;
 
-    if given.varied.iter().any(|varied| varied == name) {
-        let used = varied_list(name, given)?;
+    if given.varied.contains(&name) {
+        let used = varied_list(name.flag(), given)?;
         if values_of(name, used) == values_of(name, list) {
             return None;
         }
@@ -78,7 +79,7 @@ fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String
         ));
     }
 
-    if name == COMMIT_INTERVAL {
+    if name == Setting::CommitInterval {
         // `tune` has a list of its own.
         option = option_named(&given.command, "commit-intervals").unwrap_or(option);
     }
@@ -88,17 +89,17 @@ fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String
     ))
 }
 
-/// Whether each of the `values` of the option called `name` is in the `list`, in any spelling.
-pub(super) fn includes_all(name: &str, list: &str, values: &str) -> bool {
-    let listed = values_of(name, list);
-    values_of(name, values)
+/// Whether each of the `values` of a setting is in the `list`, in any spelling.
+pub(super) fn includes_all(setting: Setting, list: &str, values: &str) -> bool {
+    let listed = values_of(setting, list);
+    values_of(setting, values)
         .iter()
         .all(|value| listed.contains(value))
 }
 
-fn values_of(name: &str, list: &str) -> Vec<VariedOption> {
+fn values_of(setting: Setting, list: &str) -> Vec<VariedOption> {
     list.split(',')
-        .map(|value| VariedOption::new(name, value.trim()))
+        .map(|value| VariedOption::new(setting, value.trim()))
         .collect()
 }
 
@@ -117,16 +118,8 @@ fn used_value(option: &Arg, given: &GivenOptions) -> String {
             return own.flags().join(" ");
         }
     }
-    // Only the help knows a default that is worked out after parsing.
-    let help = option
-        .get_help()
-        .map(ToString::to_string)
-        .unwrap_or_default();
-    match help
-        .split_once("[default: ")
-        .and_then(|(_, rest)| rest.split_once(']'))
-    {
-        Some((default, _)) => format!("its default ({default})"),
+    match setting_of(option).and_then(Setting::default_in_words) {
+        Some(default) => format!("its default ({default})"),
         None => "its default".to_owned(),
     }
 }

@@ -11,6 +11,7 @@ use super::secrets::redact_value;
 use super::vary::Combination;
 use crate::console::advice::quoted;
 use crate::spec::kafka::Property;
+use crate::spec::setting::Setting;
 
 /// What messages call the file of `--config`.
 pub(super) const FILE_SOURCE: &str = "the --config file";
@@ -31,8 +32,8 @@ pub(crate) struct GivenOptions {
     pub(crate) matches: ArgMatches,
     /// The names of the options that only the `--config` file gives.
     pub(super) from_file: Vec<String>,
-    /// The names of the options in `--vary`, in the order in which they were given.
-    pub(crate) varied: Vec<String>,
+    /// The settings in `--vary`, in the order in which they were given.
+    pub(crate) varied: Vec<Setting>,
     /// The options for each combination of the varied values. Without `--vary`, there is one.
     pub(crate) combinations: Vec<Combination>,
     /// A clause for each setting that the command, or one of its clients, doesn't use.
@@ -58,7 +59,8 @@ impl GivenOptions {
         })
     }
 
-    pub(crate) fn origin(&self, name: &str) -> OptionOrigin {
+    pub(crate) fn origin(&self, name: impl AsRef<str>) -> OptionOrigin {
+        let name = name.as_ref();
         let Some(option) = option_named(&self.command, name) else {
             return OptionOrigin::Default;
         };
@@ -71,6 +73,10 @@ impl GivenOptions {
             Some(ValueSource::EnvVariable) => OptionOrigin::Variable,
             _ => OptionOrigin::Default,
         }
+    }
+
+    pub(super) fn varies(&self, name: &str) -> bool {
+        self.varied.iter().any(|setting| setting.flag() == name)
     }
 
     /// The file or the variable that gives the option; `None` for a flag or a default.

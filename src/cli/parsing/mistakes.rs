@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Command};
 
-use super::definition::{RENAMED_OPTIONS, variable_of};
+use super::definition::variable_of;
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
 use super::options::{command_in, name_in, option_named};
 use super::values::is_destination;
@@ -16,6 +16,7 @@ use crate::cli::declarations::{ValueKind, declared};
 use crate::cli::storage;
 use crate::console::terminal::eprint_warning;
 use crate::spec::assertion::Assertion;
+use crate::spec::setting::Setting;
 use s3mq_queue::command::user_text::path_warning;
 
 /// Finds the name among `names` that `typed` probably misspells. This is for the names that clap
@@ -183,15 +184,12 @@ fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
             "the variable {variable} is ignored; did you mean {}?",
             variable_of(name)
         ));
-    } else if let Some(renamed) = RENAMED_OPTIONS
-        .iter()
-        .find(|renamed| renamed.usual_name == name)
-    {
+    } else if let Some(pathway_flag) = name.parse().ok().and_then(Setting::pathway_flag) {
         // The variable is spelled correctly, but the option was renamed, and the variable for its
         // old name takes precedence.
         eprint_warning(&format!(
             "the variable {variable} is ignored, since {} is set too",
-            variable_of(renamed.pathway_name)
+            variable_of(pathway_flag)
         ));
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     let Some(mut given) = GivenOptions::new(&definition, &matches, &file.names) else {
         return Err(Failure::usage("give a command; `s3mq --help` lists them"));
     };
-    given.varied = variation.names();
+    given.varied = variation.settings();
     given.combinations = combinations;
     let left_out = clients::fit_deltalake(&given, &file)?;
     given.dropped = dropped::dropped_settings(&given, &file);

@@ -8,6 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::config_file::CONFIG;
 use crate::cli::declarations::{ValueKind, declaration_of};
+use crate::spec::setting::Setting;
 
 /// Looks up the subcommand that the first argument of a command line names.
 pub(crate) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Option<&'a Command> {
@@ -63,6 +64,11 @@ pub(crate) fn option_named<'a>(command: &'a Command, name: &str) -> Option<&'a A
     command
         .get_arguments()
         .find(|option| option.get_id() != CONFIG && has_name(option, name))
+}
+
+/// The setting that an option gives; `None` if results don't record it.
+pub(crate) fn setting_of(option: &Arg) -> Option<Setting> {
+    option.get_long()?.parse().ok()
 }
 
 pub(crate) fn is_repeatable(option: &Arg) -> bool {

@@ -8,7 +8,7 @@ use crate::base::exit::Failure;
 use crate::cli::declarations::commands::{ROLES, RUNS};
 use crate::cli::declarations::{Declaration, IfUnused, Transports, declared};
 use crate::spec::TransportKind::{self, Delta, Kafka};
-use crate::spec::variant::{COMMIT_INTERVAL, TRANSPORT};
+use crate::spec::setting::Setting;
 
 /// The option that gives a command a fleet.
 const FLEET_RUN: &str = "run";
@@ -20,7 +20,7 @@ pub(super) fn refuse_unused(given: &GivenOptions) -> Result<(), Failure> {
     let GivenOptions {
         command, matches, ..
     } = given;
-    if !declared(TRANSPORT).is_taken_by(command.get_name()) {
+    if !declared(Setting::Transport).is_taken_by(command.get_name()) {
         return Ok(());
     }
 
@@ -49,7 +49,8 @@ pub(super) struct TransportChoice<'a> {
 
 impl<'a> TransportChoice<'a> {
     pub(super) fn new(given: &'a GivenOptions) -> Self {
-        let chosen: Vec<TransportKind> = match given.matches.try_get_many(TRANSPORT) {
+        let chosen: Vec<TransportKind> = match given.matches.try_get_many(Setting::Transport.flag())
+        {
             Ok(Some(transports)) => transports.copied().collect(),
             _ => Vec::new(),
         };
@@ -103,7 +104,7 @@ impl<'a> TransportChoice<'a> {
         }
         if option.is_only_for_kafka() {
             Some("goes with --transport kafka")
-        } else if option.name == COMMIT_INTERVAL {
+        } else if option.name == Setting::CommitInterval.flag() {
             Some("has no meaning on Kafka, whose client batches by --kafka-config linger.ms=5")
         } else {
             Some("has no meaning on Kafka; leave it out")

@@ -13,14 +13,15 @@ use super::config_file::{
 };
 use super::definition::{variable_of, without_variables};
 use super::given_options::{FILE_SOURCE, GivenOptions, OptionOrigin, OptionValues};
-use super::options::{clash, command_in, has_properties, option_named};
+use super::options::{clash, command_in, has_properties, option_named, setting_of};
 use super::transports::TransportChoice;
 use super::{dropped, mistakes, with_flags};
 use crate::base::exit::Failure;
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::cli::storage::variable;
 use crate::spec::kafka::Property;
-use crate::spec::variant::{TRANSPORT, Variant, VariedOption};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{Variant, VariedOption};
 
 pub(super) const VARY: &str = "vary";
 /// More combinations are probably a mistake, and would fit no table or chart.
@@ -111,7 +112,7 @@ pub(super) struct Choice {
 
 /// A varied option, with at least one choice.
 struct Axis {
-    name: String,
+    setting: Setting,
     choices: Vec<Choice>,
 }
 
@@ -162,16 +163,16 @@ impl Variation {
             return Ok(());
         }
         let command = &given.command;
-        let option = variable_option(command, name)?;
-        let name = option.get_long().unwrap_or_default();
-        if self.axes.iter().any(|axis| axis.name == name) {
+        let (option, setting) = variable_option(command, name)?;
+        let name = setting.flag();
+        if self.axes.iter().any(|axis| axis.setting == setting) {
             return Err(format!(
                 "`{name}` is varied twice; give all its values in one list"
             ));
         }
 
         if has_properties(option) {
-            self.keep_properties(option, list, given);
+            self.keep_properties(option, setting, list, given);
         } else {
             let mut displaced = given.values();
             displaced.retain(|other| clash(command, option, other.option));
@@ -191,24 +192,21 @@ impl Variation {
                 .filter(|other| clash(command, option, other));
             self.overridden.extend(clashing.cloned());
             for other in displaced {
-                self.note_displaced(&other, name, list, given);
+                self.note_displaced(&other, setting, list, given);
             }
         }
 
-        let choices =
-            choices_of(option, list, given).map_err(|problem| format!("`{name}` {problem}"))?;
-        self.axes.push(Axis {
-            name: name.to_owned(),
-            choices,
-        });
+        let choices = choices_of(option, setting, list, given)
+            .map_err(|problem| format!("`{name}` {problem}"))?;
+        self.axes.push(Axis { setting, choices });
         Ok(())
     }
 
-    /// Notes that the `list` of the varied option `name` takes the place of `other`.
+    /// Notes that the `list` of the varied `setting` takes the place of `other`.
     fn note_displaced(
         &mut self,
         other: &OptionValues,
-        name: &str,
+        setting: Setting,
         list: &str,
         given: &GivenOptions,
     ) {
@@ -218,18 +216,24 @@ impl Variation {
         };
 
         let flags = other.flags().join(" ");
-        let clause = format!("{source} gives {flags}, but this command varies {name} instead");
-        if other.name() != name {
+        let clause = format!("{source} gives {flags}, but this command varies {setting} instead");
+        if other.name() != setting.flag() {
             self.dropped.push(clause);
-        } else if !dropped::includes_all(name, list, &other.values.join(",")) {
+        } else if !dropped::includes_all(setting, list, &other.values.join(",")) {
             self.replaced.push(clause);
         }
     }
 
     /// Keeps the given properties beside the `list` of varied ones, and names those that lose their
     /// value to a varied property.
-    fn keep_properties(&mut self, option: &Arg, list: &str, given: &GivenOptions) {
-        let name = option.get_long().unwrap_or_default();
+    fn keep_properties(
+        &mut self,
+        option: &Arg,
+        setting: Setting,
+        list: &str,
+        given: &GivenOptions,
+    ) {
+        let name = setting.flag();
         let properties = given.raw_values(option);
         if given.origin(name) == OptionOrigin::Variable {
             for property in &properties {
@@ -241,7 +245,7 @@ impl Variation {
         for property in &properties {
             if let Some(key) = property_key(property)
                 && varied_keys.contains(&key)
-                && !dropped::includes_all(name, list, property)
+                && !dropped::includes_all(setting, list, property)
             {
                 self.replaced.push(format!(
                     "--{name} sets {key}, but this command varies that property instead"
@@ -250,8 +254,8 @@ impl Variation {
         }
     }
 
-    pub(super) fn names(&self) -> Vec<String> {
-        self.axes.iter().map(|axis| axis.name.clone()).collect()
+    pub(super) fn settings(&self) -> Vec<Setting> {
+        self.axes.iter().map(|axis| axis.setting).collect()
     }
 
     pub(super) fn override_file(&self, file: &mut FileOptions) {
@@ -318,8 +322,8 @@ fn is_for_other_commands(name: &str, given: &GivenOptions) -> bool {
         return option.can_vary_anywhere();
     }
 
-    let transports = match varied_list(TRANSPORT, given) {
-        Some(list) if given.origin(TRANSPORT) <= given.origin(VARY) => {
+    let transports = match varied_list(Setting::Transport.flag(), given) {
+        Some(list) if given.origin(Setting::Transport) <= given.origin(VARY) => {
             TransportChoice::varied(list, given)
         }
         _ => TransportChoice::new(given),
@@ -327,8 +331,8 @@ fn is_for_other_commands(name: &str, given: &GivenOptions) -> bool {
     transports.skips(option)
 }
 
-/// The option called `name`, if it can vary.
-fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, String> {
+/// The option called `name` with its setting, if it can vary.
+fn variable_option<'a>(command: &'a Command, name: &str) -> Result<(&'a Arg, Setting), String> {
     let Some(option) = option_named(command, name) else {
         let advice = match mistakes::intended_name(name, mistakes::option_names(command)) {
             Some(intended) => format!("did you mean `{intended}`?"),
@@ -342,21 +346,26 @@ fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, Stri
     if matches!(option.get_long(), Some("rate" | "rates")) {
         return Err("give several rates as --rates 1k,10k".to_owned());
     }
-    if !declaration_of(option).can_vary_in(command.get_name()) {
-        return Err(format!(
+    let can_vary = declaration_of(option).can_vary_in(command.get_name());
+    match setting_of(option) {
+        Some(setting) if can_vary => Ok((option, setting)),
+        _ => Err(format!(
             "`{name}` can't vary, since all variants share it; run a bench for each value, and \
              name their directories in `s3mq report`"
-        ));
+        )),
     }
-    Ok(option)
 }
 
 /// The choices that a `list` of values gives. An error is worded to follow the option's name.
-fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choice>, String> {
-    let name = option.get_long().unwrap_or_default();
+fn choices_of(
+    option: &Arg,
+    setting: Setting,
+    list: &str,
+    given: &GivenOptions,
+) -> Result<Vec<Choice>, String> {
     let options: Vec<_> = list
         .split(',')
-        .map(|text| VariedOption::new(name, text.trim()))
+        .map(|text| VariedOption::new(setting, text.trim()))
         .collect();
     let mut meanings = BTreeSet::new();
     let mut values = Vec::new();
@@ -374,7 +383,7 @@ fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choi
     for value in &values {
         check_item(option, value)?;
     }
-    mistakes::warn_of_varied_list(name, list);
+    mistakes::warn_of_varied_list(setting.flag(), list);
     if declaration_of(option).value == ValueKind::Variants {
         let flags = flags_of_value(option, &Value::from(values))?;
         return Ok(vec![Choice {
@@ -397,7 +406,10 @@ fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choi
             ..Choice::default()
         };
         if values.len() > 1 {
-            choice.variant.options.push(VariedOption::new(name, text));
+            choice
+                .variant
+                .options
+                .push(VariedOption::new(setting, text));
         }
         choices.push(choice);
     }

@@ -24,7 +24,8 @@ use crate::results::cost::bill::Bill;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
 use crate::spec::prices::Prices;
-use crate::spec::variant::{TRANSPORT, Variant};
+use crate::spec::setting::Setting;
+use crate::spec::variant::Variant;
 use crate::spec::workload::Records;
 
 /// The plan of one variant.
@@ -187,7 +188,7 @@ impl Plan {
 
         Ok(Self {
             info: info.clone(),
-            variant: info.origin.variant.without(TRANSPORT),
+            variant: info.origin.variant.without(Setting::Transport),
             rates: rate_plans,
             break_even: BreakEven::find(info, records),
         })

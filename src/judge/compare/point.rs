@@ -5,9 +5,8 @@ use std::fmt;
 use crate::base::units::Rate;
 use crate::judge::sweep::span_variants;
 use crate::spec::info::RunInfo;
-use crate::spec::variant::{
-    CLIENT, COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct, varied_names,
-};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{Variant, VariedOption, distinct, varied_settings};
 
 /// A rate of one variant. The variant is empty unless one of the sets has several.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,12 +31,12 @@ pub(super) fn variants_beside(runs: &[&RunInfo], others: &[&RunInfo]) -> Vec<Var
             varied.extend(set.iter().map(|info| &info.origin.variant));
         }
     }
-    let names = varied_names(varied);
+    let settings = varied_settings(varied);
     distinct(runs.iter().map(|info| {
         Variant {
-            options: names
+            options: settings
                 .iter()
-                .filter_map(|name| value_in(info, name))
+                .filter_map(|&setting| value_in(info, setting))
                 .collect(),
         }
     }))
@@ -46,18 +45,18 @@ pub(super) fn variants_beside(runs: &[&RunInfo], others: &[&RunInfo]) -> Vec<Var
 /// Whether a run has all values of `variant`.
 pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
     let mut options = variant.options.iter();
-    options.all(|option| value_in(info, &option.name).as_ref() == Some(option))
+    options.all(|option| value_in(info, option.setting).as_ref() == Some(option))
 }
 
 /// A run's value for an option. Its interval, its client and its transport are known even if its
 /// own bench didn't vary them.
-fn value_in(info: &RunInfo, name: &str) -> Option<VariedOption> {
-    match name {
-        COMMIT_INTERVAL if info.spec.kafka().is_none() => {
+fn value_in(info: &RunInfo, setting: Setting) -> Option<VariedOption> {
+    match setting {
+        Setting::CommitInterval if info.spec.kafka().is_none() => {
             Some(VariedOption::interval(info.spec.commit_interval()))
         }
-        CLIENT => info.spec.client().map(VariedOption::client),
-        TRANSPORT => Some(VariedOption::transport(info.spec.transport())),
-        _ => info.origin.variant.get(name).cloned(),
+        Setting::Client => info.spec.client().map(VariedOption::client),
+        Setting::Transport => Some(VariedOption::transport(info.spec.transport())),
+        _ => info.origin.variant.get(setting).cloned(),
     }
 }

@@ -14,7 +14,8 @@ use crate::judge::choice::Choice;
 use crate::judge::result_set::{Kind, ResultSet};
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
-use crate::spec::variant::{CLIENT, TRANSPORT, distinct};
+use crate::spec::setting::Setting;
+use crate::spec::variant::distinct;
 
 const BY_SPEED: &str = "where the costs don't decide, the lower p99 does";
 
@@ -154,7 +155,12 @@ impl<'a> ChoiceWords<'a> {
             if is_about_priced_store || !run.is_measured_elsewhere() {
                 system += &format!(" on {}", run.priced_store());
             }
-            let settings = run.info.origin.variant.without(CLIENT).without(TRANSPORT);
+            let settings = run
+                .info
+                .origin
+                .variant
+                .without(Setting::Client)
+                .without(Setting::Transport);
             name = settings.qualify(&system);
         }
         let mut clause = format!("take {name}");

@@ -13,9 +13,8 @@ use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::report::answer::marks::{marked_latency, marked_requests, range};
 use crate::results::result::{Outcome, StepReport};
-use crate::spec::variant::{
-    COMMIT_INTERVAL, GROUP_COMMIT, Variant, VariedOption, distinct, varied_names,
-};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{Variant, VariedOption, distinct, varied_settings};
 use crate::spec::workload::STAMP_BYTES;
 
 /// A table with one row for each rate, sweep or candidate. The text of a cell includes its unit.
@@ -138,15 +137,14 @@ impl Row {
         self.name_cells = self.cells.len();
     }
 
-    /// Adds a cell for each of the varied options called `names`.
-    pub(super) fn push_variant(&mut self, names: &[&str], variant: &Variant) {
-        for &name in names {
-            let heading = if name == COMMIT_INTERVAL {
-                "interval"
-            } else {
-                name
+    /// Adds a cell for each of the varied `settings`.
+    pub(super) fn push_variant(&mut self, settings: &[Setting], variant: &Variant) {
+        for &setting in settings {
+            let heading = match setting {
+                Setting::CommitInterval => "interval",
+                _ => setting.flag(),
             };
-            self.push_optional(heading, variant.get(name).map(VariedOption::shown_value));
+            self.push_optional(heading, variant.get(setting).map(VariedOption::shown_value));
         }
     }
 
@@ -283,7 +281,7 @@ struct Columns<'a> {
     has_candidates: bool,
     /// Whether the verdicts may give way in a narrow table, since the objective tells as much.
     is_verdict_a_detail: bool,
-    varied_names: Vec<&'a str>,
+    varied_settings: Vec<Setting>,
     /// Whether the bench has turned group commit on for some variants, without varying it.
     shows_group_commit: bool,
     has_several_rates: bool,
@@ -319,7 +317,7 @@ impl<'a> Columns<'a> {
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
 
-        let varied_names = varied_names(runs.iter().map(|(sweep, _)| &sweep.variant));
+        let varied_settings = varied_settings(runs.iter().map(|(sweep, _)| &sweep.variant));
         let group_commits = distinct(
             runs.iter()
                 .map(|(sweep, _)| sweep.info().spec.has_group_commit()),
@@ -337,8 +335,9 @@ impl<'a> Columns<'a> {
                 && !runs
                     .iter()
                     .any(|(_, run)| run.assessment.fails_despite_objective()),
-            shows_group_commit: group_commits.len() > 1 && !varied_names.contains(&GROUP_COMMIT),
-            varied_names,
+            shows_group_commit: group_commits.len() > 1
+                && !varied_settings.contains(&Setting::GroupCommit),
+            varied_settings,
             shows_throughput: !has_candidates
                 && runs
                     .iter()
@@ -358,11 +357,11 @@ impl<'a> Columns<'a> {
             Kind::Tuning => row.push_optional("commit interval", sweep.label.clone()),
             _ if self.has_candidates => row.push_words("", candidate_name(sweep, run)),
             Kind::Variants => {
-                row.push_variant(&self.varied_names, &sweep.variant);
+                row.push_variant(&self.varied_settings, &sweep.variant);
                 if self.shows_group_commit {
                     let is_on = sweep.info().spec.has_group_commit();
                     row.push_optional(
-                        GROUP_COMMIT,
+                        Setting::GroupCommit.flag(),
                         run.measured.has_store().then(|| is_on.to_string()),
                     );
                 }

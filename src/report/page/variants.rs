@@ -6,21 +6,23 @@ use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
 use crate::base::units::Rate;
 use crate::judge::Sweep;
-use crate::spec::variant::{GROUP_COMMIT, Variant, distinct, varied_names};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{Variant, distinct, varied_settings};
 
 /// The latency against the first varied option. Each combination of the other options has its
 /// lines. They run through several variants, so only their markers have the variants' colours.
 /// No line joins values that aren't numbers, such as two clients.
 pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
     let variants: Vec<_> = curves.sweeps.iter().map(|sweep| &sweep.variant).collect();
-    let names = varied_names(variants.iter().copied());
-    let name = names.first().copied().unwrap_or_default();
-    let mut values = distinct(variants.iter().filter_map(|variant| variant.get(name)));
+    let Some(&setting) = varied_settings(variants.iter().copied()).first() else {
+        return Chart::default();
+    };
+    let mut values = distinct(variants.iter().filter_map(|variant| variant.get(setting)));
     values.sort_by_key(|value| value.quantity());
 
     let mut chart = Chart {
-        title: format!("Latency against {name} at {} messages/s", rate.grouped()),
-        x_name: name.to_owned(),
+        title: format!("Latency against {setting} at {} messages/s", rate.grouped()),
+        x_name: setting.to_string(),
         x_scale: Scale::Named,
         has_ticks_at_places: true,
         joins_gaps: true,
@@ -35,13 +37,14 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
             .push(Place::new(f64::from(number), &value.shown_value()));
     }
 
-    let combinations = distinct(variants.iter().map(|variant| variant.without(name)));
+    let combinations = distinct(variants.iter().map(|variant| variant.without(setting)));
     for others in combinations {
         let mut sweep_indices = Vec::new();
         for &value in &values {
             // Kafka lacks the options of tables, so its one sweep stands at each of their values.
             sweep_indices.push(variants.iter().position(|variant| {
-                variant.without(name) == others && variant.get(name).is_none_or(|own| own == value)
+                variant.without(setting) == others
+                    && variant.get(setting).is_none_or(|own| own == value)
             }));
         }
         let group = Group {
@@ -61,7 +64,8 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
 fn chosen_group_commit(sweeps: &[Sweep]) -> Option<String> {
     let mut names = Vec::new();
     for sweep in sweeps {
-        if sweep.info().spec.has_group_commit() && sweep.variant.get(GROUP_COMMIT).is_none() {
+        if sweep.info().spec.has_group_commit() && sweep.variant.get(Setting::GroupCommit).is_none()
+        {
             names.push(sweep.variant.to_string());
         }
     }

@@ -8,7 +8,8 @@ use crate::console::terminal::{eprint_warning, print_wrapped};
 use crate::judge::Run;
 use crate::results::record::{CommandKind, Ending, InvocationKey, Record, RunState, SweepRecord};
 use crate::results::{Experiment, Figures, Finder, RunResult};
-use crate::spec::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{distinct, varied_settings};
 
 /// Continues the latest bench, and removes the kept rates from `sweeps`. All results of that bench
 /// are kept, even of rates that aren't asked for now.
@@ -123,9 +124,9 @@ fn can_continue(
 /// Whether a plain sweep is `planned` beside the repetitions or transports of a finished bench. It
 /// is then a new bench, and no mistaken attempt to continue.
 fn fits_beside(earlier: &Record, planned: &Record) -> bool {
-    let names = varied_names(earlier.variants());
+    let varied = varied_settings(earlier.variants());
     let is_finished = earlier.ending == Some(Ending::Finished);
-    is_finished && planned.sweeps.len() == 1 && matches!(names[..], [] | [TRANSPORT])
+    is_finished && planned.sweeps.len() == 1 && matches!(varied[..], [] | [Setting::Transport])
 }
 
 fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a SweepRecord> {
@@ -141,7 +142,7 @@ fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a SweepRec
 /// its sweeps are planned again.
 fn other_plan(earlier: &Record, planned: &Record) -> Option<String> {
     let variants = earlier.variants();
-    let mut names = varied_names(variants.iter().copied());
+    let varied = varied_settings(variants.iter().copied());
     if earlier.repeat() != planned.repeat() {
         return Some(format!("--repeat {}", earlier.repeat()));
     }
@@ -159,17 +160,18 @@ fn other_plan(earlier: &Record, planned: &Record) -> Option<String> {
         return None;
     }
 
-    if names.is_empty() {
-        names = varied_names(planned.variants());
+    if varied.is_empty() {
+        let settings = varied_settings(planned.variants());
+        let names: Vec<_> = settings.into_iter().map(Setting::flag).collect();
         return Some(format!("one --{}", names.join(" and one --")));
     }
     let mut flags = Vec::new();
-    for name in names {
-        let options = variants.iter().filter_map(|variant| variant.get(name));
+    for setting in varied {
+        let options = variants.iter().filter_map(|variant| variant.get(setting));
         let values = distinct(options.map(|option| option.value.as_str())).join(",");
-        flags.push(match name {
-            COMMIT_INTERVAL | TRANSPORT => format!("--{name} {values}"),
-            _ => format!("--vary {name}={values}"),
+        flags.push(match setting {
+            Setting::CommitInterval | Setting::Transport => format!("--{setting} {values}"),
+            _ => format!("--vary {setting}={values}"),
         });
     }
     Some(flags.join(" "))

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::base::exit::Failure;
 use crate::base::input::MAX_MESSAGE_BYTES;
 use crate::base::units::{parse_bytes, parse_number};
+use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::workload::{
     MAX_COMPRESSION_RATIO, Padding, Payload, PayloadFormat, Records, RowTable, RowsInfo,
     STAMP_BYTES,
@@ -22,19 +23,25 @@ pub(crate) const COMPRESSION_WINDOW_BYTES: f64 = (1 << 20) as f64;
 /// What a message is.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct MessageArgs {
-    /// Size of a message, at least 17 [default: 17, the timestamp alone]
-    #[arg(long, value_name = "BYTES", value_parser = parse_message_size)]
+    /// Size of a message, at least 17
+    #[arg(long, setting = Setting::MessageSize, value_parser = parse_message_size)]
     #[serde(rename = "message_bytes", serialize_with = "message_bytes")]
     #[schemars(with = "usize")]
     pub message_size: Option<usize>,
 
     /// Padding after the timestamp
-    #[arg(long, value_enum, default_value = "random")]
+    #[arg(long, setting = Setting::Payload, value_enum)]
     pub payload: Padding,
 
     /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
     /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
-    #[arg(long, value_name = "RATIO", value_parser = parse_ratio, conflicts_with = "payload")]
+    #[arg(
+        long,
+        setting = Setting::CompressionRatio,
+        value_name = "RATIO",
+        value_parser = parse_ratio,
+        conflicts_with = "payload"
+    )]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression_ratio: Option<f64>,
 }
@@ -43,11 +50,11 @@ pub struct MessageArgs {
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct FormatArgs {
     /// Encoding of the Parquet column `data`
-    #[arg(long, value_enum, default_value = "plain")]
+    #[arg(long, setting = Setting::DataEncoding, value_enum)]
     pub data_encoding: DataEncoding,
 
     /// Compression of the data files. In a bench, Kafka's client takes the same codec
-    #[arg(long, value_enum, default_value = "none")]
+    #[arg(long, setting = Setting::DataCompression, value_enum)]
     pub data_compression: DataCompression,
 }
 
@@ -194,13 +201,14 @@ pub(crate) struct PayloadFileArgs {
     /// to the column `due_us`, which a table has if it was created with this option
     #[arg(
         long,
+        setting = Setting::PayloadFile,
         value_name = "FILE",
         conflicts_with_all = ["message_size", "payload", "compression_ratio"]
     )]
     pub payload_file: Option<PathBuf>,
 
     /// How the records of --payload-file are delimited
-    #[arg(long, value_enum, default_value = "lines", requires = "payload_file")]
+    #[arg(long, setting = Setting::PayloadFormat, value_enum, requires = "payload_file")]
     pub payload_format: PayloadFormat,
 }
 

@@ -18,6 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::units::{Seconds, parse_ms, parse_number};
+use crate::spec::setting::{Setting, SettingArg};
 use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::storage::Prefix;
 
@@ -97,17 +98,17 @@ pub(crate) enum Cleanup {
 pub struct DeadlineArgs {
     /// Timeout of an attempt that makes no progress; at most 8 s while the store is checked at
     /// startup
-    #[arg(long, value_name = "SECONDS", default_value = "30")]
+    #[arg(long, setting = Setting::RequestTimeoutSeconds)]
     pub request_timeout_seconds: Seconds,
 
     /// How long to retry a failing request while the store answers other requests; at most 12 s
     /// while the store is checked at startup
-    #[arg(long, value_name = "SECONDS", default_value = "60")]
+    #[arg(long, setting = Setting::RetryTimeoutSeconds)]
     pub retry_timeout_seconds: Seconds,
 
     /// How long to wait for a store that answers nothing. Meanwhile requests are retried beyond
     /// --retry-timeout-seconds, and other timeouts are suspended
-    #[arg(long, value_name = "SECONDS", default_value = "120")]
+    #[arg(long, setting = Setting::StallTimeoutSeconds)]
     pub stall_timeout_seconds: Seconds,
 }
 
@@ -122,7 +123,7 @@ pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::command::Cadence::MIN_INT
 pub(crate) struct CommitArgs {
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
     /// one is, at most once a millisecond. A full batch is committed sooner
-    #[arg(long, value_name = "MS|auto", default_value_t = CommitInterval::DEFAULT)]
+    #[arg(long, setting = Setting::CommitInterval, value_name = "MS|auto")]
     pub autocommit_duration_ms: CommitInterval,
 }
 
@@ -212,10 +213,10 @@ impl fmt::Display for CommitInterval {
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct GroupCommitArgs {
     /// Share commits with the table's other producers: once an interval, one of them commits
-    /// everyone's data files [default: true while at least four producers send steadily at the same
-    /// interval, or two or three that would make more than ten commits a second together]
+    /// everyone's data files
     #[arg(
         long,
+        setting = Setting::GroupCommit,
         value_name = "BOOL",
         num_args = 0..=1,
         require_equals = true,

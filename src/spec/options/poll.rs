@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CommitInterval, FlagConflict};
 use crate::base::units::parse_ms;
+use crate::spec::setting::{Setting, SettingArg};
 use s3mq_queue::command::Poll;
 
 /// When a consumer asks for the next version.
@@ -58,11 +59,11 @@ impl PollPolicy {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PollArgs {
     /// How consumers find new versions
-    #[arg(long, value_enum, default_value = "auto")]
+    #[arg(long, setting = Setting::Poll, value_enum)]
     pub poll: PollPolicy,
 
-    /// Polling interval of --poll fixed [default: a tenth of --commit-interval, at least 1]
-    #[arg(long, value_name = "MS", value_parser = parse_ms)]
+    /// Polling interval of --poll fixed
+    #[arg(long, setting = Setting::PollIntervalMs, value_parser = parse_ms)]
     pub poll_interval_ms: Option<u64>,
 }
 

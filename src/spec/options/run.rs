@@ -6,23 +6,24 @@ use super::{MessageArgs, parse_retention};
 use crate::base::exit::Failure;
 use crate::base::units::{Seconds, count};
 use crate::spec::Topic;
+use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::workload::{Arrival, KeyDistribution, PartitionBy};
 
 /// How many producers, consumers and tables each rate has.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ProcessArgs {
     /// Producer processes in total, divided evenly among the tables. They share the rate
-    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
+    #[arg(long, setting = Setting::Producers, value_parser = count::<u16>(1..))]
     pub producers: u16,
 
     /// Consumer processes on each table. Each consumer receives all of the table's messages. With
     /// --subscription, each subscription has this many consumers, which share its messages
-    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
+    #[arg(long, setting = Setting::Consumers, value_parser = count::<u16>(1..))]
     pub consumers: u16,
 
     /// Number of tables that each rate is spread over. Several tables are placed at
     /// PREFIX/{rate}/1, PREFIX/{rate}/2 and so on
-    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
+    #[arg(long, setting = Setting::Tables, value_parser = count::<u16>(1..))]
     pub tables: u16,
 }
 
@@ -30,12 +31,12 @@ pub(crate) struct ProcessArgs {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ArrivalArgs {
     /// How messages are spread over time
-    #[arg(long, value_enum, default_value = "uniform")]
+    #[arg(long, setting = Setting::Arrival, value_enum)]
     pub arrival: Arrival,
 
     /// Seed of --arrival poisson and of --keys; the same seed gives the same times and the same
     /// keys
-    #[arg(long, value_name = "NUMBER", default_value_t = 0, value_parser = count::<u64>(0..))]
+    #[arg(long, setting = Setting::Seed, value_name = "NUMBER", value_parser = count::<u64>(0..))]
     pub seed: u64,
 }
 
@@ -45,12 +46,13 @@ pub(crate) struct KeyArgs {
     /// Give each message one of this many keys, drawn with --seed. A key is a number from 1 to
     /// COUNT, stored as text in the column `key`. A table has that column if it was created with
     /// keys
-    #[arg(long, value_name = "COUNT", value_parser = count::<u32>(1..))]
+    #[arg(long, setting = Setting::Keys, value_parser = count::<u32>(1..))]
     pub keys: Option<u32>,
 
     /// Take each message's key from this field of the JSON records in --payload-file
     #[arg(
         long,
+        setting = Setting::Key,
         value_name = "FIELD",
         requires = "payload_file",
         conflicts_with_all = ["keys", "key_distribution"]
@@ -58,11 +60,11 @@ pub(crate) struct KeyArgs {
     pub key: Option<String>,
 
     /// Distribution of the --keys
-    #[arg(long, value_enum, default_value = "uniform", requires = "keys")]
+    #[arg(long, setting = Setting::KeyDistribution, value_enum, requires = "keys")]
     pub key_distribution: KeyDistribution,
 
     /// How the messages are divided among the producers
-    #[arg(long, value_enum, default_value = "round-robin")]
+    #[arg(long, setting = Setting::PartitionBy, value_enum)]
     pub partition_by: PartitionBy,
 }
 
@@ -97,7 +99,7 @@ impl KeyArgs {
 pub(crate) struct RetentionArgs {
     /// Expire messages that are older than this, at least 10s. One producer of each table runs
     /// `s3mq maintain` ten times within this time, but at most every 5 s and at least once an hour
-    #[arg(long, value_name = "SECONDS", value_parser = parse_retention)]
+    #[arg(long, setting = Setting::Retention, value_parser = parse_retention)]
     pub retention: Option<Seconds>,
 }
 
@@ -115,6 +117,6 @@ fn parse_interval(text: &str) -> Result<Seconds, String> {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TimelineArgs {
     /// Length of the intervals in which figures over time are reported, at least 10ms
-    #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = parse_interval)]
+    #[arg(long, setting = Setting::IntervalSeconds, value_parser = parse_interval)]
     pub interval_seconds: Seconds,
 }

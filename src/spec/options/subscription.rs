@@ -13,6 +13,7 @@ use super::FlagConflict;
 use crate::base::units::{
     Seconds, count, parse_bytes, parse_ms, parse_number, parse_seconds_or_none,
 };
+use crate::spec::setting::{Setting, SettingArg};
 use s3mq_queue::command::SubscriptionOptions;
 use s3mq_queue::{SubscriptionName, SubscriptionType};
 
@@ -37,47 +38,48 @@ pub(crate) struct SubscriptionArgs {
     names: Vec<SubscriptionName>,
 
     /// How the subscription's messages are divided among its consumers
-    #[arg(
-        long,
-        value_enum,
-        default_value = "exclusive",
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::SubscriptionType, value_enum, requires = "subscription")]
     subscription_type: SubscriptionType,
 
     /// Message handlers in each consumer process. More than one needs --subscription-type shared or
     /// key_shared
-    #[arg(long, value_name = "COUNT", default_value_t = 1, requires = "subscription",
-          value_parser = count::<u16>(1..=1000))]
+    #[arg(
+        long,
+        setting = Setting::Receivers,
+        requires = "subscription",
+        value_parser = count::<u16>(1..=1000)
+    )]
     receivers: u16,
 
     /// Capacity of each handler's queue, in messages. It is refilled when half empty
-    #[arg(long, value_name = "COUNT", default_value_t = 1000, requires = "subscription",
-          value_parser = count::<u32>(1..))]
+    #[arg(
+        long,
+        setting = Setting::ReceiverQueueSize,
+        requires = "subscription",
+        value_parser = count::<u32>(1..)
+    )]
     receiver_queue_size: u32,
 
     /// How long a handler works on a message, in microseconds; `exponential:N` varies it, with a
     /// mean of N
-    #[arg(
-        long,
-        value_name = "US",
-        default_value = "0",
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::WorkTimeUs, value_name = "US", requires = "subscription")]
     #[serde(deserialize_with = "crate::base::text::deserialize")]
     #[schemars(with = "String")]
     work_time_us: WorkTime,
 
     /// Most messages in one delivery to a handler
-    #[arg(long, value_name = "COUNT", default_value_t = 1000, requires = "subscription",
-          value_parser = count::<u32>(1..))]
+    #[arg(
+        long,
+        setting = Setting::MaxEntries,
+        requires = "subscription",
+        value_parser = count::<u32>(1..)
+    )]
     max_entries: u32,
 
     /// Most bytes in one delivery to a handler. A larger message is delivered alone
     #[arg(
         long,
-        value_name = "BYTES",
-        default_value_t = SubscriptionOptions::default().max_read_bytes as u64,
+        setting = Setting::MaxReadBytes,
         value_parser = parse_bytes,
         requires = "subscription"
     )]
@@ -87,8 +89,7 @@ pub(crate) struct SubscriptionArgs {
     /// --lease-seconds
     #[arg(
         long,
-        value_name = "MS",
-        default_value_t = 1000,
+        setting = Setting::AckIntervalMs,
         value_parser = parse_ms,
         requires = "subscription"
     )]
@@ -96,52 +97,49 @@ pub(crate) struct SubscriptionArgs {
 
     /// Deliver a message again if its handler has not acknowledged it within this time. With 0, it
     /// is delivered again only when another consumer takes over
-    #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds_or_none,
-          requires = "subscription")]
+    #[arg(
+        long,
+        setting = Setting::AckTimeoutSeconds,
+        value_parser = parse_seconds_or_none,
+        requires = "subscription"
+    )]
     ack_timeout_seconds: f64,
 
     /// Fraction of messages that handlers reject (nack): 0.01 is one in a hundred
     #[arg(
         long,
+        setting = Setting::NackRate,
         value_name = "SHARE",
-        default_value_t = 0.0,
         value_parser = parse_share,
         requires = "subscription"
     )]
     nack_rate: f64,
 
     /// Delay before a rejected message is redelivered
-    #[arg(
-        long,
-        value_name = "MS",
-        default_value_t = 1000,
-        value_parser = parse_ms,
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::NackDelayMs, value_parser = parse_ms, requires = "subscription")]
     nack_delay_ms: u64,
 
-    /// Redeliveries before a message moves to the table LAKE_PATH-dead-letter [default: unlimited]
-    #[arg(long, value_name = "COUNT", requires = "subscription", value_parser = count::<u32>(1..))]
+    /// Redeliveries before a message moves to the table LAKE_PATH-dead-letter
+    #[arg(
+        long,
+        setting = Setting::MaxRedeliveries,
+        requires = "subscription",
+        value_parser = count::<u32>(1..)
+    )]
     max_redeliveries: Option<u32>,
 
     /// Deliver no new messages while the acknowledged messages have more than this many
     /// unacknowledged gaps between them
     #[arg(
         long,
-        value_name = "COUNT",
-        default_value_t = SubscriptionOptions::default().max_ack_holes as u32,
+        setting = Setting::MaxAckHoles,
         value_parser = count::<u32>(0..),
         requires = "subscription"
     )]
     max_ack_holes: u32,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        default_value = "3",
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::LeaseSeconds, requires = "subscription")]
     lease_seconds: Seconds,
 }
 

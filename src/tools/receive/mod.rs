@@ -24,6 +24,7 @@ use crate::base::exit::{Exit, Failure};
 use crate::base::units::{Seconds, count, parse_ms};
 use crate::console::metrics::MetricsArgs;
 use crate::console::terminal::eprint_warning;
+use crate::spec::setting::{Setting, SettingArg};
 use crate::transport::delta::resolve_start;
 use s3mq_queue::command::Problem;
 use s3mq_queue::{
@@ -90,20 +91,14 @@ pub(crate) struct ReceiveOptions {
     subscription_type: Option<SubscriptionType>,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        default_value = "3",
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::LeaseSeconds, requires = "subscription")]
     lease_seconds: Seconds,
 
     /// Longest time between two saves of acknowledgements; never more than a third of
     /// --lease-seconds
     #[arg(
         long,
-        value_name = "MS",
-        default_value_t = 1000,
+        setting = Setting::AckIntervalMs,
         value_parser = parse_ms,
         requires = "subscription"
     )]

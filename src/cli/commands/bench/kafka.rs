@@ -46,7 +46,7 @@ impl VariantSetup {
         let options = &self.config.info.origin.variant.options;
         if !options
             .iter()
-            .any(|option| declared(&option.name).is_only_for_kafka())
+            .any(|option| declared(option.setting).is_only_for_kafka())
         {
             return Ok(None);
         }

@@ -13,28 +13,31 @@ use crate::cli::store_access::traits_of;
 use crate::spec::info::RunInfo;
 use crate::spec::kafka::KafkaArgs;
 use crate::spec::prices::{KafkaPrices, PriceFile, Prices, StorePrices};
+use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::store::StoreKind;
 use s3mq_queue::storage;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct PriceArgs {
     /// Your average rate, if the measured rate is only your peak. Storage and the monthly cost are
-    /// then calculated for the average, or for the measured rate if that is lower [default: the
-    /// measured rate]
-    #[arg(long, value_name = "PER_SECOND")]
+    /// then calculated for the average, or for the measured rate if that is lower
+    #[arg(long, setting = Setting::AverageRate)]
     pub(super) average_rate: Option<Rate>,
 
     /// What the store charges: s3-standard or s3-express (us-east-1), r2, own-machines=4x0.35 (four
     /// machines at $0.35 an hour each), or a TOML file. A file can also set the assumptions for
-    /// estimating Kafka's cost (docs/cost.md) [default: s3-standard, and s3-express for a directory
-    /// bucket or for that store model]
-    #[arg(long, value_name = "NAME|FILE")]
+    /// estimating Kafka's cost (docs/cost.md)
+    #[arg(long, setting = Setting::Prices, value_name = "NAME|FILE")]
     prices: Option<String>,
 
     /// What a broker such as Kafka would cost you, in US dollars a month, to compare with the
-    /// store's bill [default: estimates for a tuned and a default Kafka cluster, shown by a
-    /// plan, with a topic's profile, or if Kafka is measured]
-    #[arg(long, value_name = "USD", value_parser = parse_usd)]
+    /// store's bill
+    #[arg(
+        long,
+        setting = Setting::BrokerCostPerMonth,
+        value_name = "USD",
+        value_parser = parse_usd
+    )]
     pub(super) broker_cost_per_month: Option<f64>,
 }
 

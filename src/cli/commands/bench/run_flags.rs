@@ -15,6 +15,7 @@ use crate::spec::options::{
     PercentileArgs, ProcessArgs, RetentionArgs, SubscriptionArgs, TimelineArgs,
     repeatable_subscription,
 };
+use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::{
     Features, GivenTiming, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic, TransportKind,
 };
@@ -24,12 +25,7 @@ use crate::spec::{
 pub(crate) struct RunFlags {
     /// How long to send at each rate. `auto` sends until the objective is clearly met or missed,
     /// for ten minutes at most
-    #[arg(
-        id = "seconds_to_stream",
-        long = "seconds-to-stream",
-        value_name = "SECONDS",
-        default_value_t = RunLength::DEFAULT
-    )]
+    #[arg(id = "seconds_to_stream", long, setting = Setting::Duration)]
     pub(crate) length: RunLength,
 
     #[command(flatten)]
@@ -50,9 +46,9 @@ pub(crate) struct RunFlags {
     /// OUTPUT_DIR/interval-100ms and so on
     #[arg(
         id = "autocommit_duration_ms",
-        long = "autocommit-duration-ms",
-        value_name = CommitIntervals::VALUE_NAME,
-        default_value = "1000"
+        long,
+        setting = Setting::CommitInterval,
+        value_name = CommitIntervals::VALUE_NAME
     )]
     pub(crate) commit_intervals: CommitIntervals,
 
@@ -67,13 +63,16 @@ pub(crate) struct RunFlags {
 
     /// Before each run, add this many versions of one message each to the queue, to simulate an old
     /// queue. These messages are not measured
-    #[arg(long, value_name = "COUNT", default_value_t = 0,
-          value_parser = count::<u64>(0..=MAX_PRELOADED_VERSIONS))]
+    #[arg(
+        long,
+        setting = Setting::PreloadVersions,
+        value_parser = count::<u64>(0..=MAX_PRELOADED_VERSIONS)
+    )]
     pub(super) preload_versions: u64,
 
     /// Stop the first consumer for this long in the middle of each run, as in a redeployment, and
     /// measure how it catches up. At most a third of the measured time
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, setting = Setting::ConsumerPause)]
     pub(super) consumer_pause: Option<Seconds>,
 
     #[command(flatten)]
@@ -85,9 +84,8 @@ pub(crate) struct RunFlags {
     #[command(flatten)]
     percentiles: PercentileArgs,
 
-    /// Warm-up that is not measured, rounded up to whole commit intervals [default: a tenth of
-    /// --duration, at most 30]
-    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds_or_none)]
+    /// Warm-up that is not measured, rounded up to whole commit intervals
+    #[arg(long, setting = Setting::WarmupSeconds, value_parser = parse_seconds_or_none)]
     warmup_seconds: Option<f64>,
 }
 

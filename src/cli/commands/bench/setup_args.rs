@@ -31,6 +31,7 @@ use crate::spec::info::{
 };
 use crate::spec::options::{FormatArgs, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs};
 use crate::spec::prices::StorePrices;
+use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::store::StoreKind;
 use crate::spec::variant::Variant;
 use crate::spec::workload::{Payload, Records, RowTable, RowsInfo};
@@ -48,7 +49,7 @@ pub(crate) struct SetupArgs {
     /// How long consumers may take to catch up after the last producer has finished. A run that
     /// takes longer is not sustained, and has no latency. An outage of the store doesn't count
     /// towards this time, but an outage of Kafka does
-    #[arg(long, value_name = "SECONDS", default_value = "60")]
+    #[arg(long, setting = Setting::DrainTimeoutSeconds)]
     drain_timeout_seconds: Seconds,
 
     #[command(flatten)]
@@ -163,7 +164,7 @@ impl SetupArgs {
             linger_ms => linger_ms?,
         };
         // A file may be shared with a bench on Kafka, so its properties cause no warning.
-        let is_flag = given.origin("kafka-config") == OptionOrigin::Flag;
+        let is_flag = given.origin(Setting::KafkaConfig) == OptionOrigin::Flag;
         if is_flag && !self.transport.has_kafka() && self.transport.kafka.has_more_than_linger() {
             let warning = "Kafka doesn't run, so of --kafka-config only linger.ms counts";
             inputs.warnings.push(warning.to_owned());

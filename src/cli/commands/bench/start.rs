@@ -27,6 +27,7 @@ use crate::run::launch::Launcher;
 use crate::run::launch::fleet::Leader;
 use crate::run::launch::local::{Local, StoreFlags};
 use crate::spec::options::{CommitInterval, MAX_LOCAL_PROCESSES};
+use crate::spec::setting::Setting;
 use crate::spec::{RunSpec, TransportKind};
 use crate::transport::Transport;
 use crate::transport::kafka::Cluster;
@@ -219,13 +220,13 @@ impl VariantSetup {
         if let Some(rows) = info.spec.rows() {
             self.args.schema.check_size_for_child(&rows.table)?;
         }
-        if self.args.output.keep_data && info.origin.variant.get("tables").is_some() {
+        if self.args.output.keep_data && info.origin.variant.get(Setting::Tables).is_some() {
             return Err(Failure::usage(
                 "the tables of one variant would be in the way of the next; leave --keep-data out",
             ));
         }
         if self.args.fleet.run.is_some() {
-            if info.origin.variant.get("payload-file").is_some() {
+            if info.origin.variant.get(Setting::PayloadFile).is_some() {
                 return Err(Failure::usage(
                     "workers get only one --payload-file; run a bench for each file",
                 ));

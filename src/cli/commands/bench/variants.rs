@@ -12,7 +12,8 @@ use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::vary;
 use crate::spec::TransportKind;
 use crate::spec::client::Client;
-use crate::spec::variant::{GROUP_COMMIT, Variant, VariedOption};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{Variant, VariedOption};
 
 /// The longest name of a directory that common file systems take, in bytes.
 const MAX_DIRECTORY_BYTES: usize = 255;
@@ -50,13 +51,13 @@ impl SetupArgs {
     fn on(self, transport: TransportKind, mut variant: Variant) -> VariantArgs {
         if self.run.client.client == Client::Deltalake {
             // The library runs only once for both values, since it has no group commit.
-            variant = variant.without(GROUP_COMMIT);
+            variant = variant.without(Setting::GroupCommit);
         }
         if self.transport.has_delta() && self.transport.has_kafka() {
             // Each transport runs only once for all values of the other's options.
             variant
                 .options
-                .retain(|option| declared(&option.name).multiplies_runs_on(transport));
+                .retain(|option| declared(option.setting).multiplies_runs_on(transport));
             variant.options.push(VariedOption::transport(transport));
         }
         VariantArgs {
@@ -80,7 +81,10 @@ pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> 
         for mut next in args.into_variants(&combination.variant) {
             // The options of `--vary` come first, in the user's order.
             next.variant.options.sort_by_key(|option| {
-                let position = given.varied.iter().position(|name| *name == option.name);
+                let position = given
+                    .varied
+                    .iter()
+                    .position(|&setting| setting == option.setting);
                 position.unwrap_or(usize::MAX)
             });
             let directory = next.variant.directory().to_ascii_lowercase();

@@ -14,7 +14,7 @@ use super::{Table, Tone};
 use crate::cost::plan::Plan;
 use crate::judge::assessment::Decision;
 use crate::spec::assertion::Assertion;
-use crate::spec::variant::CLIENT;
+use crate::spec::setting::Setting;
 
 pub(crate) use rate::PlannedRate;
 
@@ -60,7 +60,7 @@ impl<'a> PlanAnswer<'a> {
 
     /// Whether the sentences must name their variant. A dry run of both clients plans only one.
     fn has_variants(&self) -> bool {
-        self.plans.len() > 1 || self.plans[0].variant.get(CLIENT).is_some()
+        self.plans.len() > 1 || self.plans[0].variant.get(Setting::Client).is_some()
     }
 
     /// The forecast that decides the mark. Variants get a mark only if even the best isn't viable.

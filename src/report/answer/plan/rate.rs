@@ -9,7 +9,7 @@ use crate::report::answer::money::CostFinding;
 use crate::report::answer::money::basis::storage_in_words;
 use crate::report::answer::setting::roles_in_words;
 use crate::spec::assertion::Assertion;
-use crate::spec::variant::COMMIT_INTERVAL;
+use crate::spec::setting::Setting;
 
 #[derive(Clone, Copy)]
 pub(crate) struct PlannedRate<'a> {
@@ -61,7 +61,7 @@ impl<'a> PlannedRate<'a> {
 
     pub(super) fn variant_name(self) -> String {
         let variant = &self.plan.variant;
-        if variant.has_only(COMMIT_INTERVAL) {
+        if variant.has_only(Setting::CommitInterval) {
             return format!("a commit interval of {variant}");
         }
         variant.to_string()

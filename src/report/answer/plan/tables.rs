@@ -4,7 +4,8 @@ use super::PlannedRate;
 use crate::base::amounts::{dollars, dollars_between};
 use crate::cost::{Cheaper, ClusterName};
 use crate::report::answer::table::{Detail, Row, Table};
-use crate::spec::variant::{GROUP_COMMIT, distinct, sort_by_variant, varied_names};
+use crate::spec::setting::Setting;
+use crate::spec::variant::{distinct, sort_by_variant, varied_settings};
 
 /// The cells of one side.
 #[derive(Default)]
@@ -73,13 +74,13 @@ pub(super) fn of_sides(planned: PlannedRate) -> Table {
 
 /// The table of several rates or variants: a row for each, lowest rate first.
 pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
-    let names = varied_names(all.iter().map(|planned| &planned.plan.variant));
+    let names = varied_settings(all.iter().map(|planned| &planned.plan.variant));
     let has_average = all.iter().any(|planned| planned.is_billed_at_average());
     let group_commits = distinct(
         all.iter()
             .map(|planned| planned.plan.info.spec.has_group_commit()),
     );
-    let shows_group_commit = group_commits.len() > 1 && !names.contains(&GROUP_COMMIT);
+    let shows_group_commit = group_commits.len() > 1 && !names.contains(&Setting::GroupCommit);
     let mut sorted = all.to_vec();
     sort_by_variant(&mut sorted, |planned| &planned.plan.variant);
     sorted.sort_by_key(|planned| planned.rate.rate);
@@ -91,7 +92,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
         row.push_variant(&names, &planned.plan.variant);
         if shows_group_commit {
             row.push(
-                GROUP_COMMIT,
+                Setting::GroupCommit.flag(),
                 planned.plan.info.spec.has_group_commit().to_string(),
             );
         }

@@ -11,18 +11,23 @@ use crate::report::answer::verdict::SLOW_HANDLERS;
 use crate::report::answer::wording::{is_or_may_be, maybe, verb};
 use crate::results::result::Outcome;
 use crate::spec::figure::Figure;
-use crate::spec::variant::{CLIENT, COMMIT_INTERVAL, TRANSPORT, distinct};
+use crate::spec::setting::Setting;
+use crate::spec::variant::distinct;
 
 /// A headline lists at most this many cases. If there are more, only the table has them all.
 const MAX_LISTED: usize = 3;
 
 /// What the headline calls the variants of a sweep's bench.
 fn noun_for(sweep: &Sweep) -> &'static str {
-    if sweep.variant.has_only(COMMIT_INTERVAL) {
+    if sweep.variant.has_only(Setting::CommitInterval) {
         "interval"
-    } else if sweep.variant.without(TRANSPORT).has_only(CLIENT) {
+    } else if sweep
+        .variant
+        .without(Setting::Transport)
+        .has_only(Setting::Client)
+    {
         "client"
-    } else if sweep.variant.get(TRANSPORT).is_some() {
+    } else if sweep.variant.get(Setting::Transport).is_some() {
         // Kafka's variants are only a reference, and aren't ranked.
         "variant of the store"
     } else {

@@ -111,7 +111,8 @@ mod tests {
     use crate::judge::result_set::Kind;
     use crate::report::answer::Answer;
     use crate::results::result::{Outcome, StepReport};
-    use crate::spec::variant::{COMMIT_INTERVAL, VariedOption};
+    use crate::spec::setting::Setting;
+    use crate::spec::variant::VariedOption;
     use Outcome::{Degrading, Sustained};
 
     /// The rates 1, 2 and so on, each with its outcome and its dollars a month.
@@ -129,7 +130,8 @@ mod tests {
     fn answer(objective: &[&str], short: &[StepReport], long: &[StepReport]) -> Answer {
         let infos = ["100ms", "1s"].map(|interval| {
             let mut info = crate::fixtures::info_with_objective(objective);
-            info.origin.variant.options = vec![VariedOption::new(COMMIT_INTERVAL, interval)];
+            info.origin.variant.options =
+                vec![VariedOption::new(Setting::CommitInterval, interval)];
             info
         });
         let sweeps = vec![

@@ -15,8 +15,8 @@ use super::{
 use crate::base::measure::{Latencies, Pacing, Sections};
 use crate::results::result::{FORMAT_FIELD, readable_format};
 use crate::spec::client::Client;
-use crate::spec::info::option_of_setting;
 use crate::spec::options::CommitInterval;
+use crate::spec::setting::option_of_field;
 use crate::spec::store::comparable_header;
 
 /// Why a log can't be added to a sum. `log` and `earlier_log` are the names of logs.
@@ -122,7 +122,7 @@ impl HlogSum {
                 if let Some(value) = run.get(field)
                     && value != earlier_value
                 {
-                    let setting = option_of_setting(field).unwrap_or_else(|| field.clone());
+                    let setting = option_of_field(field).unwrap_or_else(|| field.clone());
                     return Err(SumError::DifferentRuns {
                         earlier_log: earlier.name.clone(),
                         log: name.to_owned(),

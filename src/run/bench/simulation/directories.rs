@@ -14,7 +14,8 @@ use crate::results::{Experiment, Figures, Finder};
 use crate::run::bench::sweep::SweepOptions;
 use crate::spec::GivenTiming;
 use crate::spec::options::CommitInterval;
-use crate::spec::variant::{TRANSPORT, VariedOption};
+use crate::spec::setting::Setting;
+use crate::spec::variant::VariedOption;
 
 fn runs(repeat: u16) -> SweepOptions {
     SweepOptions {
@@ -259,8 +260,8 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
     for resumes in [false, true] {
         let mut delta = config_in(2030, out, "100");
         let mut kafka = delta.clone();
-        delta.info.origin.variant.options = vec![VariedOption::new(TRANSPORT, "delta")];
-        kafka.info.origin.variant.options = vec![VariedOption::new(TRANSPORT, "kafka")];
+        delta.info.origin.variant.options = vec![VariedOption::new(Setting::Transport, "delta")];
+        kafka.info.origin.variant.options = vec![VariedOption::new(Setting::Transport, "kafka")];
         let cluster = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
             "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
         crate::spec::tests::put_on_kafka(&mut kafka.info, serde_json::from_value(cluster).unwrap());
