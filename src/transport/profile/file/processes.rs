@@ -17,6 +17,12 @@ struct GroupSize<'a> {
     members: usize,
 }
 
+/// librdkafka lists only the groups whose protocol is `consumer`.
+const UNLISTED_GROUPS: &str = "\
+    This file may lack share groups and the streams groups of Kafka Streams, since s3mq can list \
+    only consumer groups. List all groups with `kafka-groups.sh --list`, and add each one that \
+    reads this topic to `subscription`. Otherwise both bills are too low.";
+
 impl Profile {
     pub(super) fn write_processes(&self, file: &mut File) {
         if !self.idle_groups.is_empty() {
@@ -26,6 +32,7 @@ impl Profile {
                 first_names(&self.idle_groups)
             ));
         }
+        file.comment(UNLISTED_GROUPS);
         if self.groups.by_name.is_empty() {
             self.leave_groups_open(file);
         } else {
