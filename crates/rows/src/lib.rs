@@ -41,6 +41,8 @@ mod value;
 
 pub use builder::{RowBuilder, bytes};
 pub use error::{RowError, SchemaError};
+#[doc(hidden)]
+pub use json::key_in_json;
 pub use json::{keys, write_json};
 pub use sample::{Guess, Proposal, Sample};
 pub use schema::{ColumnMapping, Declared, MAX_DEPTH, Schema};

@@ -106,8 +106,9 @@ struct Sniffed<'a> {
     source: Box<dyn Read + 'a>,
 }
 
-/// Detects the encoding of `source`. Reads only while a signature can still match, so that a short
-/// first message in a pipe isn't held back.
+/// Detects the encoding of `source`. Reads only while a signature can still match, so that this adds
+/// no wait to a pipe. The decoder after it still waits for three bytes, the length of a byte order
+/// mark, so a first line of one character is held back.
 fn sniff<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Sniffed<'a>> {
     let mut head = Vec::new();
     while is_incomplete_signature(&head) {

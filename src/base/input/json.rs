@@ -1,4 +1,4 @@
-//! Converts JSON arrays and pretty-printed JSON to JSON Lines.
+//! Converts JSON arrays, pretty-printed records and records without line breaks to JSON Lines.
 
 use std::io;
 
@@ -7,8 +7,8 @@ use serde_json::value::RawValue;
 
 use super::invalid;
 
-/// Converts a JSON array or pretty-printed records to one record per line; `None` for any other
-/// file. Numbers, escapes and the order of keys are kept.
+/// Converts such a file to one record per line; `None` for any other file. Numbers, escapes and the
+/// order of keys are kept.
 pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
     let records = match parse_records(file) {
         Ok(Some(records)) => records,
@@ -18,9 +18,15 @@ pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
         Ok(None) | Err(_) => return Ok(None),
     };
 
+    let is_array = file.trim_ascii_start().starts_with(b"[");
     let mut lines = Vec::new();
     for record in records {
-        push_compact(record.get(), &mut lines);
+        // A record that was written on one line is sent as it is, as a line of JSON Lines would be.
+        if is_array || record.get().contains('\n') {
+            push_compact(record.get(), &mut lines);
+        } else {
+            lines.extend(record.get().as_bytes());
+        }
         lines.push(b'\n');
     }
     Ok(Some(lines))
@@ -34,8 +40,8 @@ fn begins_with_lone_bracket(file: &[u8]) -> bool {
 }
 
 /// Parses the records of a JSON file. If the file is a single array, the records are its elements.
-/// If the first value spans several lines, they are the top-level values. Returns `None` for other
-/// JSON.
+/// If the first value spans several lines, or if objects may share a line, they are the top-level
+/// values. Returns `None` for other JSON.
 fn parse_records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
     let mut values = Deserializer::from_slice(file)
         .into_iter::<&RawValue>()
@@ -46,7 +52,7 @@ fn parse_records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
     if first.get().starts_with('[') && values.peek().is_none() {
         return serde_json::from_str(first.get());
     }
-    if !first.get().contains('\n') {
+    if !first.get().contains('\n') && !may_have_joined_objects(file) {
         return Ok(None);
     }
 
@@ -55,6 +61,12 @@ fn parse_records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
         records.push(value?);
     }
     Ok(Some(records))
+}
+
+/// Whether some line has `{` after `}`. This is much quicker than parsing all of JSON Lines.
+fn may_have_joined_objects(file: &[u8]) -> bool {
+    let mut after_braces = file.split(|byte| *byte == b'}').skip(1);
+    after_braces.any(|rest| rest.iter().find(|byte| !matches!(byte, b' ' | b'\t')) == Some(&b'{'))
 }
 
 /// Appends valid JSON to `output`, without the whitespace between its tokens.
@@ -79,11 +91,24 @@ mod tests {
     #[test]
     fn arrays_and_pretty_printed_records_become_lines() {
         let first = "{\r\n  \"z\": \"a \\\" b\\\\\",\r\n  \"a\": 1.50\r\n}";
-        for file in [format!("[{first}, {{ }}]\n"), format!("{first}\n{{ }}")] {
+        for file in [format!("[{first}, {{ }}]\n"), format!("{first}\n{{}}")] {
             assert_eq!(
                 as_json_lines(file.as_bytes()).unwrap().unwrap(),
                 b"{\"z\":\"a \\\" b\\\\\",\"a\":1.50}\n{}\n"
             );
+        }
+    }
+
+    #[test]
+    fn records_without_line_breaks_become_the_lines_that_they_were() {
+        let lines = "{\"a\": \"}{\"}\n{\"a\": {}}\n{\"a\": 3}\n";
+        for file in [
+            lines.replace('\n', ""),
+            lines.replace('\n', " "),
+            lines.replace("}}\n", "}}"),
+        ] {
+            let converted = as_json_lines(file.as_bytes()).unwrap().unwrap();
+            assert_eq!(converted, lines.as_bytes(), "{file}");
         }
     }
 

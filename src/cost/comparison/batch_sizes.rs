@@ -198,7 +198,7 @@ impl BatchEncoder {
     fn sent_bytes(&mut self, messages: &Records, numbers: &[u64]) -> io::Result<u64> {
         let mut records = Vec::new();
         for (offset, &number) in (0..).zip(numbers) {
-            let key = self.keys.as_ref().map(|keys| keys.text_at(number));
+            let key = self.keys.as_ref().and_then(|keys| keys.text_at(number));
             let record = self.record(offset, key.as_deref(), messages.message_at(number));
             push_bytes(&mut records, &record);
         }

@@ -115,10 +115,10 @@ pub(crate) enum MessageKeys {
 
 impl MessageKeys {
     /// The key of the schedule's message `number`, which counts from 0.
-    pub(crate) fn text_at(&self, number: u64) -> String {
+    pub(crate) fn text_at(&self, number: u64) -> Option<String> {
         match self {
-            Self::Drawn(keys) => keys.key_at(number).to_string(),
-            Self::OfRecords(keys) => keys.key_at(number).to_owned(),
+            Self::Drawn(keys) => Some(keys.key_at(number).to_string()),
+            Self::OfRecords(keys) => keys.key_at(number).map(str::to_owned),
         }
     }
 
@@ -146,7 +146,10 @@ impl MessageKeys {
     pub(crate) fn push(&self, number: u64, batch: &mut Batch) {
         match self {
             Self::Drawn(keys) => batch.push_key(keys.key_at(number)),
-            Self::OfRecords(keys) => batch.push_key(keys.key_at(number)),
+            Self::OfRecords(keys) => match keys.key_at(number) {
+                Some(key) => batch.push_key(key),
+                None => batch.push_no_key(),
+            },
         }
     }
 }

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use serde_json::value::RawValue;
 
 use super::keys::producer_of;
+use crate::base::units::round_to_millionths;
+use s3mq_queue::rows::key_in_json;
 
 /// Results describe this many of the most frequent keys.
 const HOT_KEYS: usize = 64;
@@ -20,7 +20,8 @@ pub(crate) struct RecordKeys {
     text: String,
     /// Where each key ends in `text`.
     ends: Vec<u32>,
-    hashes: Vec<u32>,
+    /// `None` for a record without a key.
+    hashes: Vec<Option<u32>>,
 }
 
 /// The keys of a payload file, without their texts.
@@ -45,25 +46,32 @@ struct HotKey {
 impl RecordKeys {
     /// Adds the key of the next record. An error completes the sentence "line 7 ...".
     pub(super) fn push(&mut self, record: &[u8], field: &str) -> Result<(), String> {
-        let key = key_of(record, field)?;
-        self.text.push_str(&key);
+        let key = key_in_json(record, field).map_err(|error| format!("gives no --key: {error}"))?;
+        self.text.push_str(key.as_deref().unwrap_or_default());
         self.ends.push(self.text.len() as u32);
-        self.hashes.push(crc32fast::hash(key.as_bytes()));
+        self.hashes
+            .push(key.map(|key| crc32fast::hash(key.as_bytes())));
         Ok(())
     }
 
+    pub(super) fn has_any(&self) -> bool {
+        self.hashes.iter().any(Option::is_some)
+    }
+
     /// The key of the schedule's message `number`. After the last record, the first comes again.
-    pub(super) fn key_at(&self, number: u64) -> &str {
+    pub(super) fn key_at(&self, number: u64) -> Option<&str> {
         let index = self.index_of(number);
+        self.hashes[index]?;
         let start = match index {
             0 => 0,
             _ => self.ends[index - 1],
         };
-        &self.text[start as usize..self.ends[index] as usize]
+        Some(&self.text[start as usize..self.ends[index] as usize])
     }
 
+    /// Messages without a key get different hashes, so that they spread over the producers.
     pub(super) fn hash_at(&self, number: u64) -> u32 {
-        self.hashes[self.index_of(number)]
+        self.hashes[self.index_of(number)].unwrap_or(number as u32)
     }
 
     fn index_of(&self, number: u64) -> usize {
@@ -73,7 +81,9 @@ impl RecordKeys {
     pub(crate) fn stats(&self) -> KeyStats {
         let mut counts: HashMap<&str, u32> = HashMap::new();
         for number in 0..self.ends.len() as u64 {
-            *counts.entry(self.key_at(number)).or_default() += 1;
+            if let Some(key) = self.key_at(number) {
+                *counts.entry(key).or_default() += 1;
+            }
         }
         let mut ranked = Vec::from_iter(counts);
         ranked.sort_unstable_by_key(|&(key, count)| (Reverse(count), key));
@@ -96,38 +106,14 @@ impl RecordKeys {
 
 impl KeyStats {
     /// The fraction of all messages that each producer sends if they are divided by key. The rarer
-    /// keys count as evenly spread.
+    /// keys count as evenly spread, and so do the messages without a key.
     pub(super) fn shares_of(&self, producers: u16) -> Vec<f64> {
-        let mut rare_share = 0.0;
-        if self.count as usize > self.hottest.len() {
-            let hot_share: f64 = self.hottest.iter().map(|key| key.share).sum();
-            rare_share = 1.0 - hot_share;
-        }
+        let hot_share: f64 = self.hottest.iter().map(|key| key.share).sum();
+        let rare_share = round_to_millionths(1.0 - hot_share);
         let mut shares = vec![rare_share / f64::from(producers); producers.into()];
         for key in &self.hottest {
             shares[producer_of(key.hash, producers.into()) as usize] += key.share;
         }
         shares
-    }
-}
-
-/// The text of a record's `field`. A number keeps its spelling, however many digits it has.
-fn key_of(record: &[u8], field: &str) -> Result<String, String> {
-    let Ok(fields) = serde_json::from_slice::<HashMap<String, &RawValue>>(record) else {
-        return Err(format!(
-            "is no JSON object, so --key can't take its field `{field}`"
-        ));
-    };
-    let Some(json) = fields.get(field) else {
-        return Err(format!(
-            "has no field `{field}`; give --key a field that every record has"
-        ));
-    };
-    match serde_json::from_str(json.get()) {
-        Ok(Value::String(text)) => Ok(text),
-        Ok(Value::Number(_) | Value::Bool(_)) => Ok(json.get().to_owned()),
-        _ => Err(format!(
-            "has neither a string nor a number in `{field}`; give --key another field"
-        )),
     }
 }

@@ -8,6 +8,7 @@ use super::record_keys::RecordKeys;
 use super::{RowsInfo, Sampling, footer_bytes};
 pub(crate) use crate::base::input::PayloadFormat;
 use crate::base::input::{self, MAX_MESSAGE_BYTES, Splitter};
+use crate::base::units::grouped;
 use s3mq_queue::command::{Batch, DataFormat};
 use s3mq_queue::{DataCompression, DataEncoding};
 
@@ -65,6 +66,9 @@ impl Records {
             let chunk = content[chunk_start..chunk_end].to_vec();
             // The records are compacted in place, so that a large file isn't held in memory twice.
             splitter.feed(&chunk, |record| {
+                if format != PayloadFormat::LengthPrefixed && is_empty_row(record) {
+                    return Ok(());
+                }
                 if is_header {
                     is_header = false;
                     return Ok(());
@@ -82,6 +86,13 @@ impl Records {
 
         if starts.len() == 1 {
             return Err(input::invalid("it is empty"));
+        }
+        if let Some(field) = key_field
+            && !keys.has_any()
+        {
+            return Err(input::invalid(format!(
+                "no record has a value in the field `{field}`; give --key another field"
+            )));
         }
         Ok(Self {
             content,
@@ -115,6 +126,17 @@ impl Records {
     /// The number of records; at least one.
     pub(crate) fn count(&self) -> usize {
         self.starts.len() - 1
+    }
+
+    /// Warns of a file whose messages may not have been told apart.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let bytes = grouped(self.content.len() as u64);
+        (self.count() == 1).then(|| {
+            format!(
+                "--payload-file has only one message, of {bytes} bytes; if it should have \
+                 several, put each on a line of its own"
+            )
+        })
     }
 
     /// Measures the size of a data file of 1 MiB with zstd, as a fraction of its uncompressed size.
@@ -151,6 +173,15 @@ impl Records {
         let end = self.starts[index + 1] as usize;
         &self.content[start..end]
     }
+}
+
+/// Whether a line has only empty cells, as a spreadsheet writes them below its data: `,,,`.
+fn is_empty_row(line: &[u8]) -> bool {
+    let is_separator = |byte: &u8| matches!(byte, b',' | b';' | b'\t');
+    let is_padding = |byte: &u8| matches!(byte, b'"' | b' ');
+    line.iter()
+        .all(|byte| is_separator(byte) || is_padding(byte))
+        && line.iter().any(is_separator)
 }
 
 /// The size of a data file with the records of these `numbers`, or why they can't be encoded.
@@ -212,22 +243,40 @@ mod tests {
     #[test]
     fn a_key_is_the_text_of_its_field() {
         let lines = r#"{"k":"a\u00e9"}
-                       {"x":{"k":1},"k":12345678901234567890123}"#;
+                       {"x":{"k":1},"y":NaN,"k":12345678901234567890123}
+                       {"k":null}
+                       {"K":1}"#;
 
         let records = Records::parse(lines.into(), PayloadFormat::Lines, Some("k")).unwrap();
 
         let keys = records.keys.unwrap();
-        let texts = [0, 1, 2].map(|number| keys.key_at(number));
-        assert_eq!(texts, ["aé", "12345678901234567890123", "aé"]);
+        let texts = [0, 1, 2, 3, 4].map(|number| keys.key_at(number));
+        let long = Some("12345678901234567890123");
+        assert_eq!(texts, [Some("aé"), long, None, None, Some("aé")]);
+        assert_eq!(keys.stats().count, 2);
     }
 
     #[test]
-    fn a_record_without_a_key_is_named() {
+    fn the_empty_rows_of_a_spreadsheet_are_no_records() {
+        let export = ",,\r\nid,a,b\r\n1,,\r\n,,\r\n;;\r\n\"\",\"\",\"\"\r\n";
+
+        let rows = Records::parse(export.into(), PayloadFormat::Csv, None).unwrap();
+        let lines = Records::parse(export.into(), PayloadFormat::Lines, None).unwrap();
+
+        assert_eq!(rows.count(), 1);
+        assert_eq!(rows.message_at(0), b"1,,");
+        assert!(rows.warning().unwrap().contains("one message, of 3 bytes"));
+        assert_eq!(lines.count(), 2);
+        assert_eq!(lines.warning(), None);
+    }
+
+    #[test]
+    fn a_record_that_can_give_no_key_is_named() {
         for (file, words) in [
-            ("{\"k\":1}\n\n{\"K\":1}", "line 3 has no field `k`"),
-            ("[\n{\"k\":1},\n{}\n]", "record 2 has no field `k`"),
-            ("{\"k\":null}", "line 1 has neither a string nor a number"),
-            ("k,v", "line 1 is no JSON object"),
+            ("{\"k\":1}\n\n{\"k\":[1]}", "line 3 gives no --key"),
+            ("[\n{\"k\":1},\n7\n]", "record 2 gives no --key"),
+            ("k,v", "line 1 gives no --key"),
+            ("{\"K\":1}", "no record has a value in the field `k`"),
         ] {
             let error = Records::parse(file.into(), PayloadFormat::Lines, Some("k")).unwrap_err();
 

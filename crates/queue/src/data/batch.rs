@@ -150,13 +150,20 @@ impl Batch {
         }
     }
 
-    /// Sets the key of the message that was pushed last. Either all messages of a batch have a key,
-    /// or none: the producer refuses a mixture. The producer must be opened with
+    /// Sets the key of the message that was pushed last. If one message of a batch gets this call,
+    /// every message needs it or [`Self::push_no_key`]. The producer must be opened with
     /// [`OptionalColumn::Key`](crate::command::OptionalColumn::Key).
     pub fn push_key(&mut self, key: impl Display) {
         let keys = self.keys.get_or_insert_with(|| Keys::after(0));
         // Writing to a `String` can't fail.
         let _ = write!(keys.text, "{key}");
+        keys.offsets.push(keys.text.len() as i32);
+    }
+
+    /// Says that the message that was pushed last has no key, in a batch whose others may have one.
+    pub fn push_no_key(&mut self) {
+        let keys = self.keys.get_or_insert_with(|| Keys::after(0));
+        keys.absent.push(keys.offsets.len() - 1);
         keys.offsets.push(keys.text.len() as i32);
     }
 
@@ -176,7 +183,7 @@ impl Batch {
     }
 
     /// Sets the due time of the last pushed message, in Unix microseconds, for consumers that
-    /// measure latency. As with keys, either all messages of a batch have a due time, or none. The
+    /// measure latency. Either all messages of a batch have a due time, or none. The
     /// producer must be opened with [`OptionalColumn::DueUs`](crate::command::OptionalColumn::DueUs).
     pub fn push_due_us(&mut self, us: i64) {
         self.due_us.push(us);

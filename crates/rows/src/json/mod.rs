@@ -8,4 +8,4 @@ mod write;
 
 pub(crate) use self::read::untyped::{is_valid, number, read_untyped};
 pub(crate) use self::read::{read, without_bom};
-pub use self::write::{keys, write_json};
+pub use self::write::{key_in_json, keys, write_json};

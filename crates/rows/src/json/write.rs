@@ -6,6 +6,7 @@ use arrow_array::{Array, RecordBatch, StringArray};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::error::RowError;
 use crate::time;
 use crate::value::{Value, uuid_text};
 
@@ -42,6 +43,24 @@ pub fn keys(column: &dyn Array) -> StringArray {
         }
     }
     keys.finish()
+}
+
+/// The key that a line of JSON has in its `field`, spelled as by [`keys`]; `None` if that field is
+/// null or missing.
+///
+/// # Errors
+/// When the line is no JSON object, or the field holds an object or an array.
+pub fn key_in_json(line: &[u8], field: &str) -> Result<Option<String>, RowError> {
+    let Value::Struct(fields) = super::read_untyped(line, 1)? else {
+        return Ok(None);
+    };
+    match fields.iter().find(|(name, _)| name == field) {
+        None | Some((_, Value::Null)) => Ok(None),
+        Some((_, Value::List(_))) => {
+            Err(RowError::new("an object or an array can't be a key").in_field(field))
+        }
+        Some((_, value)) => Ok(Some(value.as_key(&mut Vec::new()).to_owned())),
+    }
 }
 
 impl Value<'_> {
