@@ -54,7 +54,7 @@ fn a_cluster_in_one_zone_with_a_short_retention_is_always_cheaper() {
     assert_eq!(found["break_even"]["ec2"].get("low"), Some(&Value::Null));
 }
 
-const MACHINES: &str = "name = 'our MinIO'\nas_of = '2027'\nput_list_per_million = 0\n\
+const MACHINES: &str = "name = 'our MinIO'\nas_of = 2027-01-08\nput_list_per_million = 0\n\
                         get_per_million = 0\nstorage_gb_month = 0\nmachines_hour = 1.4\n";
 
 /// Plans messages of 1 kB, in a directory with some price files.

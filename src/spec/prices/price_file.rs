@@ -56,6 +56,11 @@ impl PriceFile {
         let mut table = DeTable::parse(text).map_err(describe)?;
         let mut file = Self::deserialize(table.clone().into_deserializer()).map_err(describe)?;
 
+        if let Some(as_of) = table.get_mut().get_mut("as_of")
+            && let DeValue::Datetime(date) = as_of.get_ref()
+        {
+            *as_of.get_mut() = DeValue::String(date.to_string().into());
+        }
         let kms_price = table.get_mut().remove("kms_per_million");
         if let Some(kafka_table) = table.get_mut().remove("kafka") {
             file.has_kafka = true;
