@@ -35,26 +35,39 @@ pub(crate) fn parse_number(text: &str) -> Option<f64> {
 }
 
 /// Whether all commas and underscores in `whole`, the part of a number before its decimal point,
-/// are unambiguously digit separators.
+/// can be digit separators.
 fn has_clear_grouping(whole: &str) -> bool {
     let Some((first_group, other_groups)) = whole.split_once(',') else {
         return !whole.contains('_') || whole.split('_').all(is_digits);
     };
-    let are_thousands = first_group.len() <= 3
+    first_group.len() <= 3
         && !first_group.starts_with('0')
         && whole.split(',').all(is_digits)
-        && other_groups.split(',').all(|group| group.len() == 3);
-    // `50,100` may be meant as a list, unlike `50,000` and `2,500`.
-    let may_be_list = first_group.len() != 1 && !whole.contains(",0");
-    are_thousands && !may_be_list
+        && other_groups.split(',').all(|group| group.len() == 3)
+}
+
+/// Whether the commas of a number may be meant as a list: `50,100`, but not `50,000` or `2,500`.
+pub(crate) fn may_be_list(text: &str) -> bool {
+    let (digits, _unit) = split_unit(text);
+    let Some((first_group, _)) = digits.split_once(',') else {
+        return false;
+    };
+    parse_number(digits).is_some() && first_group.len() != 1 && !digits.contains(",0")
+}
+
+/// Splits `1,500 ms` into its digits and all that follows them.
+fn split_unit(text: &str) -> (&str, &str) {
+    let text = text.trim();
+    let is_of_number = |c: char| c.is_ascii_digit() || matches!(c, ',' | '_' | '.');
+    text.split_at(text.find(|c| !is_of_number(c)).unwrap_or(text.len()))
 }
 
 fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Removes the rounding error of a multiplication: 2.01k is 2010.
-fn round_to_millionths(value: f64) -> f64 {
+/// Removes the rounding error of a calculation: 2.01k is 2010.
+pub(crate) fn round_to_millionths(value: f64) -> f64 {
     if value.fract() == 0.0 {
         value
     } else {
@@ -78,7 +91,13 @@ fn parse_duration(text: &str) -> Result<f64, String> {
     if let Some(seconds) = parse_number(text) {
         return Ok(seconds);
     }
-    match duration::parse(text) {
+    let mut plain = text.to_owned();
+    if let (digits, units) = split_unit(text)
+        && let Some(number) = parse_number(digits)
+    {
+        plain = format!("{number}{units}");
+    }
+    match duration::parse(&plain) {
         Some(duration) => Ok(round_to_millionths(duration.as_secs_f64())),
         None => Err(parse_error(
             text,
@@ -90,7 +109,7 @@ fn parse_duration(text: &str) -> Result<f64, String> {
 /// The error for a text that is not `what`.
 fn parse_error(text: &str, what: &str) -> String {
     let hint = if text.contains(',') {
-        "; give one value, without a comma"
+        "; give one value, with commas only between thousands"
     } else {
         ""
     };
@@ -162,8 +181,24 @@ fn to_exact_integer(value: f64) -> Option<u64> {
 /// # Errors
 /// When the text isn't a size.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    parse_size::parse_size(text.trim())
-        .map_err(|_| parse_error(text, "a number of bytes, such as 300, 300B or 1KiB"))
+    if let Some(bytes) = parse_number(text).and_then(to_exact_integer) {
+        return Ok(bytes);
+    }
+    let (digits, unit) = split_unit(text);
+    let unit = unit.trim_start();
+    // The crate gets only the unit, since it would join `64 256` and round `1.5`.
+    if let Some(number) = parse_number(digits)
+        && unit.chars().all(char::is_alphabetic)
+        && let Ok(unit_bytes) = parse_size::parse_size(format!("1{unit}"))
+        && (unit_bytes > 1 || number.fract() == 0.0)
+        && let Some(bytes) = to_exact_integer((number * unit_bytes as f64).round())
+    {
+        return Ok(bytes);
+    }
+    Err(parse_error(
+        text,
+        "a whole number of bytes, such as 300, 300B or 1KiB",
+    ))
 }
 
 /// Milliseconds, such as `100`, `100ms` or `2s`: a whole number from 1 to a day.
@@ -425,6 +460,8 @@ mod tests {
             ("300B", 300),
             ("1KiB", 1024),
             ("1kB", 1000),
+            ("20,500", 20_500),
+            ("1,200 KiB", 1_228_800),
             ("1.5KiB", 1536),
             ("2.01kB", 2010),
             ("4.1MB", 4_100_000),
@@ -439,6 +476,7 @@ mod tests {
             ("1.5s", 1_500),
             ("1h", 3_600_000),
             ("0.29s", 290),
+            ("1,500 ms", 1_500),
         ] {
             assert_eq!(parse_ms(text), Ok(ms), "{text}");
         }
@@ -446,7 +484,9 @@ mod tests {
 
     #[test]
     fn wrong_units_and_values_out_of_range_are_refused() {
-        for text in ["300bit", "B", "-1", "nan", "1e99", "1KiBs"] {
+        for text in [
+            "300bit", "B", "-1", "nan", "1e99", "1KiBs", "64 256", "1 2KB", "1.5", "1.5B",
+        ] {
             assert!(parse_bytes(text).is_err(), "{text}");
         }
         for text in ["0", "1.5", "0.5ms", "-1s", "2d", "25h"] {
@@ -458,11 +498,12 @@ mod tests {
     }
 
     #[test]
-    fn digits_may_be_grouped_where_no_list_or_fraction_can_be_meant() {
+    fn digits_may_be_grouped_in_thousands() {
         for (text, plain) in [
             ("10_000", 10_000),
             ("10,000", 10_000),
             ("2,500", 2_500),
+            ("13,300", 13_300),
             ("12,500,000", 12_500_000),
             (" 10K ", 10_000),
         ] {
@@ -470,18 +511,9 @@ mod tests {
             assert_eq!(count(1..)(text), Ok(plain), "{text}");
         }
 
-        for text in [
-            "100,200",
-            "50,100",
-            "1000,2000",
-            "1,5",
-            "0,050",
-            "1.000,5",
-            ",000",
-            "1,5k",
-        ] {
+        for text in ["1000,2000", "1,5", "0,050", "1.000,5", ",000", "1,5k"] {
             let error = text.parse::<Rate>().unwrap_err();
-            assert!(error.contains("without a comma"), "{text}");
+            assert!(error.contains("only between thousands"), "{text}");
         }
 
         for text in ["_1", "1_", "0", "1.5", "-1", "70k"] {

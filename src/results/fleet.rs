@@ -17,16 +17,11 @@ pub(crate) struct FleetArgs {
     /// Run the producers and consumers on the hosts where `s3mq worker --run` was started with this
     /// path, and store a copy of the results under it. Each bench needs a new path [default: they
     /// run on this host]
-    #[arg(long, value_name = "s3://BUCKET/PATH", requires = "workers")]
+    #[arg(long, value_name = "s3://BUCKET/PATH")]
     pub(crate) run: Option<LakePath>,
 
     /// Number of workers to wait for
-    #[arg(
-        long,
-        value_name = "COUNT",
-        requires = "run",
-        value_parser = count::<u16>(1..)
-    )]
+    #[arg(long, value_name = "COUNT", value_parser = count::<u16>(1..))]
     pub(crate) workers: Option<u16>,
 
     /// How long to wait for the workers

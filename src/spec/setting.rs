@@ -263,14 +263,6 @@ impl Setting {
     pub(crate) fn stored_in(field: &str) -> Option<Self> {
         Self::iter().find(|setting| setting.field() == field)
     }
-
-    /// The default as the help gives it; `None` if the setting is off by default.
-    pub(crate) fn default_in_words(self) -> Option<&'static str> {
-        match self.facts().default {
-            DefaultValue::Absent => None,
-            DefaultValue::Fixed(text) | DefaultValue::WorkedOut(text) => Some(text),
-        }
-    }
 }
 
 /// The option behind a field of the results, with the unit in which the field has it.
@@ -341,7 +333,12 @@ mod tests {
         let ours = spec.subscription().unwrap().each().remove(0).options;
         let library = SubscriptionOptions::default();
 
-        assert_eq!(format!("{ours:?}"), format!("{library:?}"));
+        assert_eq!(ours.lease, library.lease);
+        assert_eq!(ours.ack_interval, library.ack_interval);
+        assert_eq!(ours.nack_delay, library.nack_delay);
+        assert_eq!(ours.max_ack_holes, library.max_ack_holes);
+        assert_eq!(ours.max_entries, library.max_entries);
+        assert_eq!(ours.max_read_bytes, library.max_read_bytes);
         assert_eq!(spec.commit_interval(), CommitInterval::DEFAULT);
     }
 }

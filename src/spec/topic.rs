@@ -98,6 +98,13 @@ impl Features {
 }
 
 impl Topic {
+    /// The most messages a second that the handlers can take, if that is less than `rate`.
+    pub(crate) fn limit_of_handlers(&self, rate: Rate) -> Option<f64> {
+        let subscription = self.features.subscription.as_ref()?;
+        let capacity = subscription.capacity(self.consumers) * f64::from(self.tables);
+        (capacity < rate.per_second()).then_some(capacity)
+    }
+
     /// The subscriptions, which are consumer groups on Kafka.
     pub(crate) fn subscription_names(&self) -> &[SubscriptionName] {
         let subscription = self.features.subscription.as_ref();

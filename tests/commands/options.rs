@@ -3,7 +3,6 @@
 
 use std::fs;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, CommandFactory};
 use s3mq::cli::Cli;
 
@@ -25,14 +24,9 @@ impl Sample {
     }
 
     fn new(command: &str, option: &Arg) -> Self {
-        let long = option.get_long().unwrap();
+        let name = option.get_long().unwrap();
         let values = two_values(option);
-        let required = required_flags(command, &format!("--{long}={}", values[1]));
-        let name = match long {
-            "seconds-to-stream" => "duration",
-            "autocommit-duration-ms" => "commit-interval",
-            other => other,
-        };
+        let required = required_flags(command, &format!("--{name}={}", values[1]));
         Self {
             name: name.to_owned(),
             values,
@@ -68,16 +62,15 @@ fn two_values(option: &Arg) -> [String; 2] {
     values.map(str::to_owned)
 }
 
-/// Asks clap which other flags a `flag` needs.
+/// Asks the command which other flag a `flag` needs.
 fn required_flags(command: &str, flag: &str) -> Vec<String> {
-    let Err(error) = Cli::command().try_get_matches_from(["s3mq", command, flag]) else {
+    let line = format!("{command} {flag} --print-config");
+    let stderr = s3mq(&line).run().stderr;
+    let Some((_, rest)) = stderr.split_once(" needs ") else {
         return Vec::new();
     };
-    let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg) else {
-        return Vec::new();
-    };
-    let names = missing.iter().filter_map(|usage| usage.split(' ').next());
-    names.map(|name| format!("{name}=70")).collect()
+    let (needed, _advice) = rest.split_once(';').unwrap();
+    vec![format!("{needed}=70")]
 }
 
 /// Prints the options of a command `line` whose `--config` file has this text.
@@ -133,9 +126,8 @@ fn varying_any_option_names_the_value_that_it_replaces() {
 }
 
 #[test]
-fn varying_an_option_names_the_options_that_it_excludes() {
+fn varying_an_option_names_the_options_that_it_replaces() {
     for (axis, name, value) in [
-        ("message-size=100,200", "payload-file", "mine"),
         ("payload-file=a,b", "message-size", "100"),
         ("payload=text,random", "compression-ratio", "3"),
     ] {
@@ -180,45 +172,40 @@ fn a_flag_or_a_variable_overrides_a_conflicting_option_that_the_file_varies() {
     }
 }
 
-/// The commands that share a `--config` file.
-const SHARING: [&str; 5] = ["bench", "plan", "capacity", "tune --rate 70", "check"];
-
 #[test]
-#[ignore = "slow"]
-fn every_command_takes_a_file_with_any_option_of_another() {
-    let mut samples = Vec::new();
-    for command in ["plan", "capacity", "tune", "check"] {
-        samples.extend(Sample::all_of(command));
+fn a_conflict_or_a_need_names_the_place_of_each_option() {
+    let own = "payload-file = 'mine'\nkey = 'customer'\nschema = 'schema.json'";
+    let mut texts = Vec::new();
+    for (line, file) in [
+        ("plan --compression-ratio 1.5", own),
+        ("bench --message-size 1kB", own),
+        ("bench --keys 50", own),
+        ("bench --data-encoding prefix", own),
+        ("bench --vary message-size=100,200", own),
+        (
+            "bench",
+            "key = 'customer'\npayload-file = 'mine'\nvary = ['keys=5,50']",
+        ),
+        ("bench --message-size 1kB", "key = 'customer'"),
+        ("bench --message-size 1kB --key 1000", ""),
+    ] {
+        texts.push(with_file(line, file).failure(2));
     }
-    samples.sort_by_key(|sample| sample.name.clone());
-    samples.dedup_by_key(|sample| sample.name.clone());
-
-    for sample in samples {
-        let mut required = String::new();
-        for flag in &sample.required {
-            required += &format!("{}\n", flag.trim_start_matches('-'));
-        }
-        let plain = format!("{required}{}", sample.entry());
-        for command in SHARING {
-            with_file(command, &plain).exits(0);
-        }
-
-        let axis = format!("{}={}", sample.name, sample.values.join(","));
-        let varying = format!("{required}vary = ['{axis}']");
-        let plan = with_file("plan --transport delta,kafka", &varying);
-        // Only a bench takes the client deltalake.
-        if !plan.stderr.starts_with("error: --vary: ") && sample.name != "client" {
-            for command in SHARING {
-                with_file(command, &varying).exits(0);
-            }
-        }
-    }
+    let line = "bench --message-size 1kB";
+    texts.push(with_variable(line, "S3MQ_PAYLOAD_FILE", "mine").refusal());
+    let line = "send --lake-path t --add-columns --key-delimiter :";
+    texts.push(s3mq(line).run().refusal());
+    snapshot!(texts);
 }
 
 #[test]
 fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
     for (line, file, warning) in [
-        ("bench", "vary = ['prices=r2,s3-express']", "varies prices"),
+        (
+            "bench --prices r2",
+            "vary = ['prices=r2,s3-express']",
+            "uses --prices r2",
+        ),
         (
             "bench --transport kafka",
             "vary = ['poll=auto,fixed']",
@@ -226,13 +213,18 @@ fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
         ),
         (
             "capacity",
-            "commit-interval = ['100ms', '2s']",
-            "uses --commit-interval 1000",
+            "seconds_to_stream = 'auto'",
+            "chooses the length",
         ),
         (
-            "capacity",
-            "seconds_to_stream = 'auto'",
-            "uses --duration 20",
+            "tune --rate 70",
+            "vary = ['commit-interval=1s,2s']",
+            "tune searches",
+        ),
+        (
+            "tune --rate 70",
+            "vary = ['group-commit=true,false']",
+            "tune tries both",
         ),
         ("tune --rate 70", "REPEAT = 2", "only a bench takes it"),
     ] {
@@ -241,20 +233,43 @@ fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
 }
 
 #[test]
-fn a_file_that_varies_the_transport_may_vary_the_options_of_both() {
-    let file = "vary = ['kafka-partitions=1,2', 'poll=auto,fixed', 'transport=delta,kafka']";
-    assert_eq!(with_file("bench", file).exits(0).stderr, "");
+fn a_command_refuses_an_entry_that_would_change_its_result() {
+    snapshot!(
+        [
+            ("bench", "vary = ['prices=r2,s3-express']"),
+            ("capacity", "commit-interval = ['100ms', '2s']"),
+            (
+                "capacity",
+                "key-distribution = 'zipf'\nvary = ['keys=5,50']"
+            ),
+            ("tune --rate 70", "dry-run = true"),
+        ]
+        .map(|(line, file)| with_file(line, file).failure(2))
+    );
 }
 
 #[test]
-fn a_search_skips_an_option_that_needs_a_varied_one() {
-    let file = "key-distribution = 'zipf'\nvary = ['keys=5,50']";
-    for command in ["capacity", "tune --rate 70"] {
-        assert_warns(&with_file(command, file), "`key-distribution` is ignored");
+fn a_plan_names_the_flags_that_have_no_effect_on_it() {
+    let plan = s3mq("plan --rate 70 --tag a=b --output-dir c").run();
+    assert_warns(&plan, "--output-dir and --tag have no effect, since");
+}
 
-        let with_keys = with_file(&format!("{command} --keys 5"), file);
-        with_keys.check(with_keys.stdout.contains("zipf"), "the distribution");
-    }
+#[test]
+fn a_plan_says_if_the_handlers_are_too_slow_for_the_rate() {
+    let line = "plan --rate 150 --subscription a --work-time-us 10000 --slo p99<5s";
+
+    let alone = s3mq(line).run();
+    let shared = s3mq(&format!("{line} --subscription-type shared --receivers 2")).run();
+
+    alone.check(alone.stdout.starts_with('✗'), "a miss");
+    alone.check(alone.stdout.contains("at most 100 messages"), "the limit");
+    shared.check(!shared.exits(0).stdout.contains("handlers"), "no limit");
+}
+
+#[test]
+fn a_file_that_varies_the_transport_may_vary_the_options_of_both() {
+    let file = "vary = ['kafka-partitions=1,2', 'poll=auto,fixed', 'transport=delta,kafka']";
+    assert_eq!(with_file("bench", file).exits(0).stderr, "");
 }
 
 #[test]

@@ -175,7 +175,19 @@ fn options_may_be_spelled_as_people_type_them() {
         stdout(with_file("plan --json --subscription a --config", file)),
         plain
     );
-    snapshot!([s3mq("plan --rate 100,200").run().refusal()]);
+}
+
+#[test]
+fn a_number_is_read_as_it_is_printed_with_a_note_if_it_may_be_a_list() {
+    let plain = s3mq("plan --json --rate 13300 --broker-cost-per-month 12000").run();
+
+    let printed = s3mq("plan --json --rate 13,300 --broker-cost-per-month $12,000").run();
+
+    assert_eq!(printed.exits(0).stdout, plain.stdout);
+    let note =
+        "note: --rate 13,300 is read as one number, 13300; for several values, use --rates\n";
+    assert!(printed.stderr.starts_with(note), "{}", printed.stderr);
+    assert_eq!(printed.stderr.matches("note: ").count(), 1);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::judge::Found;
 use crate::results::record::CommandKind;
 use crate::run::bench::capacity::Capacity;
 use crate::spec::TransportKind;
+use crate::spec::assertion::Assertion;
 use crate::spec::variant::Variant;
 
 /// Find the highest rate that is sustained and meets an objective
@@ -48,26 +49,49 @@ fn duration_option(option: clap::Arg) -> clap::Arg {
         .help("How long to send at each rate")
 }
 
-pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
-    if args.setup.run.length.is_auto() {
-        return Err(Failure::usage(
-            "--duration auto is for bench and tune; give a time, and check the capacity with a \
-             bench afterwards",
-        ));
-    }
+/// A search whose options are all valid.
+pub(super) struct Search {
+    pub(super) setup: Setup,
+    capacity: Capacity,
+    objective: Vec<Assertion>,
+}
 
-    let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
-    let capacity = Capacity::new(&setup.config().info.spec, args.max_seconds, |duration| {
-        let limits = [args.max_rate, setup.args().max_rate_in_memory(duration)];
-        limits.into_iter().flatten().min()
-    })?;
-    let conditions = args.objective.only_for_all_rates();
-    conditions.check(&setup.config().info.spec, &[capacity.first])?;
-    setup.set_goals(&[capacity.first], &conditions);
-    let objective = conditions.all();
-    if setup.args().transport.has_delta() {
-        Capacity::check(&objective, &setup.config().info.spec)?;
+impl Args {
+    pub(super) fn resolve(self, given: &GivenOptions) -> Result<Search, Failure> {
+        if self.setup.run.length.is_auto() {
+            return Err(Failure::usage(
+                "--duration auto is for bench and tune; give a time, and check the capacity with a \
+             bench afterwards",
+            ));
+        }
+
+        let mut setup = Setup::new(self.setup.into_variants(&Variant::default()), given)?;
+        let capacity = Capacity::new(&setup.config().info.spec, self.max_seconds, |duration| {
+            let limits = [self.max_rate, setup.args().max_rate_in_memory(duration)];
+            limits.into_iter().flatten().min()
+        })?;
+        let conditions = self.objective.only_for_all_rates();
+        conditions.check(&setup.config().info.spec, &[capacity.first])?;
+        setup.set_goals(&[capacity.first], &conditions);
+        let objective = conditions.all();
+        if setup.args().transport.has_delta() {
+            Capacity::check(&objective, &setup.config().info.spec)?;
+        }
+        Ok(Search {
+            setup,
+            capacity,
+            objective,
+        })
     }
+}
+
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    let max_seconds = args.max_seconds;
+    let Search {
+        setup,
+        capacity,
+        objective,
+    } = args.resolve(given)?;
 
     let printer = CapacityPrinter {
         prints_json: setup.config().output.json,
@@ -78,7 +102,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
         .start(Purpose::Search(CommandKind::Capacity), given)
         .await?;
     session.console.announce(
-        session.variants.len() as f64 * args.max_seconds.as_f64(),
+        session.variants.len() as f64 * max_seconds.as_f64(),
         " (--max-seconds)",
     );
     let ran = capacity.run(&mut session, &objective, announce).await;

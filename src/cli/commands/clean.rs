@@ -44,7 +44,7 @@ pub(crate) struct Args {
     run: Option<LakePath>,
 
     /// Delete the results of --run too, so that its path can be used again
-    #[arg(long, requires = "run")]
+    #[arg(long)]
     results: bool,
 
     /// Don't prompt for confirmation

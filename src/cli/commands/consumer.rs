@@ -133,16 +133,11 @@ struct ConsumerArgs {
 
     /// Stop once for this long, then reopen the queue as a restarted consumer would. Latency is not
     /// measured until it has caught up
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        requires = "pause_after_seconds",
-        conflicts_with = "subscription"
-    )]
+    #[arg(long, value_name = "SECONDS", conflicts_with = "subscription")]
     pause_seconds: Option<Seconds>,
 
     /// Time from the first message to the pause of --pause-seconds
-    #[arg(long, value_name = "SECONDS", requires = "pause_seconds")]
+    #[arg(long, value_name = "SECONDS")]
     pause_after_seconds: Option<Seconds>,
 
     /// Give up if the first message doesn't arrive within this time. Time in which the store

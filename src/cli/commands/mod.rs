@@ -9,6 +9,8 @@ mod clean;
 mod compare;
 mod completions;
 mod consumer;
+#[cfg(test)]
+mod every_option;
 mod maintain;
 mod merge;
 mod preload;

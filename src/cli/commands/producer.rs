@@ -14,6 +14,7 @@ use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::TextFiles;
 use crate::cli::storage::StorageArgs;
+use crate::console::terminal::eprint_warning;
 use crate::run::roles::process::Process;
 use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::{
@@ -21,7 +22,7 @@ use crate::spec::options::{
     PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
 };
 use crate::spec::settings::{DEFAULT_GRACE, ProducerSettings, refuse_empty_schedule};
-use crate::spec::workload::{MessageKeys, RowTable, Schedule, Share};
+use crate::spec::workload::{MessageKeys, Records, RowTable, Schedule, Share};
 use crate::spec::{QueueSpec, RunSpec, TableSpec, Target};
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Needs};
@@ -163,8 +164,7 @@ struct ProducerArgs {
         require_equals = true,
         default_value_t = true,
         default_missing_value = "true",
-        action = ArgAction::Set,
-        requires = "retention"
+        action = ArgAction::Set
     )]
     keep_unacknowledged: bool,
 
@@ -254,6 +254,9 @@ impl ProducerArgs {
         spec.timing.timeline_interval = self.timeline.interval_seconds;
         let key_field = self.keying.key.as_deref();
         let records = self.payload_file.read(key_field).map_err(Failure::usage)?;
+        if let Some(warning) = records.as_ref().and_then(Records::warning) {
+            eprint_warning(&warning);
+        }
         let schedule = self.schedule(spec.keys(records.as_ref()))?;
         spec.topic.features.rows = self.payload_file.as_rows(records.as_ref(), rows.as_ref())?;
         Ok(ProducerSettings {

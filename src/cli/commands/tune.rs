@@ -64,58 +64,71 @@ fn duration_option(option: clap::Arg) -> clap::Arg {
     option.default_value("20").help(help)
 }
 
-pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
-    if given.origin(Setting::CommitInterval) == OptionOrigin::Flag {
-        return Err(Failure::usage(
-            "tune chooses --commit-interval itself: give --commit-intervals to try",
-        ));
-    }
-    let limit = args.setup.longest_run(args.rate, args.max_seconds);
-    let objective = args.objective.only_for(args.rate);
+/// A tuning whose options are all valid.
+pub(super) struct Tuning {
+    pub(super) setup: Setup,
+    objective: Vec<Assertion>,
+}
 
-    // Only whole commit intervals are measured, so the longest interval needs the longest run.
-    let slowest = longest_interval(&args.commit_intervals);
-    let with_slowest = |mut spec: RunSpec| {
-        if let Some(table) = spec.table_mut() {
-            table.commit_interval = slowest;
+impl Args {
+    pub(super) fn resolve(mut self, given: &GivenOptions) -> Result<Tuning, Failure> {
+        if given.origin(Setting::CommitInterval) == OptionOrigin::Flag {
+            return Err(Failure::usage(
+                "tune chooses --commit-interval itself: give --commit-intervals to try",
+            ));
         }
-        spec
-    };
-    let slowest_run = with_slowest(args.setup.unchecked_spec(TransportKind::Delta));
-    if given.origin(Setting::Duration) == OptionOrigin::Default
-        && let Some(needed) =
-            duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
-        && slowest_run.timing.duration < needed
-        && needed <= limit
-    {
-        args.setup.run.length = RunLength::Fixed(needed);
-    }
+        let limit = self.setup.longest_run(self.rate, self.max_seconds);
+        let objective = self.objective.only_for(self.rate);
 
-    args.setup.run.length.limit_auto(limit);
-    // A variable may have the list of a bench, which would make variants.
-    args.setup.run.commit_intervals = args.setup.run.commit_intervals.longest().into();
-    let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
+        // Only whole commit intervals are measured, so the longest interval needs the longest run.
+        let slowest = longest_interval(&self.commit_intervals);
+        let with_slowest = |mut spec: RunSpec| {
+            if let Some(table) = spec.table_mut() {
+                table.commit_interval = slowest;
+            }
+            spec
+        };
+        let slowest_run = with_slowest(self.setup.unchecked_spec(TransportKind::Delta));
+        if given.origin(Setting::Duration) == OptionOrigin::Default
+            && let Some(needed) =
+                duration::needed_duration(&objective.all(), &[self.rate], &slowest_run)
+            && slowest_run.timing.duration < needed
+            && needed <= limit
+        {
+            self.setup.run.length = RunLength::Fixed(needed);
+        }
+
+        self.setup.run.length.limit_auto(limit);
+        // A variable may have the list of a bench, which would make variants.
+        self.setup.run.commit_intervals = self.setup.run.commit_intervals.longest().into();
+        let mut setup = Setup::new(self.setup.into_variants(&Variant::default()), given)?;
+        let run = setup.config().info.spec.clone();
+        // The objective is checked against the longest interval.
+        objective.check(&with_slowest(run), &[self.rate])?;
+        setup.set_goals(&[self.rate], &objective);
+        Ok(Tuning {
+            setup,
+            objective: objective.all(),
+        })
+    }
+}
+
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    let rate = args.rate;
+    let max_seconds = args.max_seconds;
+    let intervals = args.commit_intervals.clone();
+    let Tuning { setup, objective } = args.resolve(given)?;
     let run = setup.config().info.spec.clone();
-    // The objective is checked against the longest interval.
-    objective.check(&with_slowest(run.clone()), &[args.rate])?;
-    setup.set_goals(&[args.rate], &objective);
-    let objective = objective.all();
 
     // The limit is calculated again, because a payload file may have changed the message size.
-    let limit = setup.args().longest_run(args.rate, args.max_seconds);
+    let limit = setup.args().longest_run(rate, max_seconds);
     let mut session = setup
         .start(Purpose::Search(CommandKind::Tune), given)
         .await?;
-    let ran = tune::run(
-        &mut session,
-        args.rate,
-        &args.commit_intervals,
-        limit,
-        |best: &RunInfo| {
-            let command = bench_command(args.rate, best, &objective, &run, given);
-            print_verbatim(&format!("to confirm it in a longer run:\n    {command}"));
-        },
-    )
+    let ran = tune::run(&mut session, rate, &intervals, limit, |best: &RunInfo| {
+        let command = bench_command(rate, best, &objective, &run, given);
+        print_verbatim(&format!("to confirm it in a longer run:\n    {command}"));
+    })
     .await;
     session.end(ran).await?;
     Ok(Exit::Ok)

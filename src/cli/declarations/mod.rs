@@ -10,6 +10,7 @@
 pub(super) mod commands;
 mod lacks;
 mod options;
+mod reasons;
 mod values;
 
 use std::sync::LazyLock;
@@ -53,8 +54,17 @@ pub(super) struct Declaration {
     /// The commands whose `--vary` takes the option.
     varying: Commands,
     pub(super) value: ValueKind,
-    pub(super) if_unused: IfUnused,
+    /// The other ways to say the same thing. This option replaces them if it has the more direct
+    /// origin. Any other conflict is an error.
+    pub(super) replaces: Vec<&'static str>,
+    /// The option without which this one has no meaning, in the commands that take both.
+    pub(super) needs: Option<&'static str>,
+    /// Whether a transport that lacks the option refuses it in a `--config` file too, since the
+    /// results would mislead.
+    pub(super) binds_every_transport: bool,
     skips: Vec<Skip>,
+    /// Why the option has no effect on a plan, which takes all options of a bench.
+    pub(super) unplanned: Option<&'static str>,
     /// The commands that ignore the option's variable, since users export it for their benches.
     without_variable: Commands,
     /// Whether the bench command that `tune` prints leaves out the value that `tune` was given.
@@ -73,11 +83,15 @@ struct Summary {
     text: &'static str,
 }
 
-/// The values of an option that some commands skip in a `--config` file, as meant for a bench.
-struct Skip {
+/// The values of an option that some commands skip in a `--config` file. A command that runs or
+/// plans rates refuses any other entry that it doesn't take.
+pub(super) struct Skip {
     commands: Commands,
     has_value: fn(&str) -> bool,
-    warns: bool,
+    /// One of [`reasons`].
+    pub(super) reason: &'static str,
+    /// Whether the command says so, since a reader might believe that the entry held.
+    pub(super) warns: bool,
 }
 
 /// The values of an option that only our own client takes.
@@ -159,16 +173,6 @@ pub(super) enum ValueKind {
     Properties,
 }
 
-/// What a command does with an option of a `--config` file that it has no use for.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum IfUnused {
-    Skip,
-    /// A command that lacks the option warns, since a reader might believe that it held.
-    Warn,
-    /// A transport that lacks the option refuses it, since the results would mislead.
-    Refuse,
-}
-
 impl Declaration {
     pub(super) fn is_taken_by(&self, command: &str) -> bool {
         self.heading_in(command).is_some()
@@ -210,17 +214,8 @@ impl Declaration {
         !includes(self.without_variable, command)
     }
 
-    /// Whether the command skips this `value` in a `--config` file.
-    pub(super) fn is_skipped_by(&self, command: &str, value: &str) -> bool {
-        self.skip_of(command, value).is_some()
-    }
-
-    /// Whether the command skips this `value`, and has to say what it uses instead.
-    pub(super) fn is_replaced_by(&self, command: &str, value: &str) -> bool {
-        self.skip_of(command, value).is_some_and(|skip| skip.warns)
-    }
-
-    fn skip_of(&self, command: &str, value: &str) -> Option<&Skip> {
+    /// `None` unless the command skips this `value` in a `--config` file.
+    pub(super) fn skip_of(&self, command: &str, value: &str) -> Option<&Skip> {
         self.skips
             .iter()
             .find(|skip| includes(skip.commands, command) && (skip.has_value)(value))
@@ -262,8 +257,11 @@ impl Declaration {
             prices_kafka: false,
             varying: &[],
             value: ValueKind::Plain,
-            if_unused: IfUnused::Skip,
+            replaces: Vec::new(),
+            needs: None,
+            binds_every_transport: false,
             skips: Vec::new(),
+            unplanned: None,
             without_variable: &[],
             is_own_to_tune: false,
         }
@@ -321,27 +319,50 @@ impl Declaration {
         self
     }
 
-    fn if_unused(mut self, action: IfUnused) -> Self {
-        self.if_unused = action;
+    fn replaces(mut self, others: &[impl Into<&'static str> + Copy]) -> Self {
+        self.replaces = others.iter().map(|&other| other.into()).collect();
         self
     }
 
-    fn skipped_by(mut self, commands: Commands, has_value: fn(&str) -> bool) -> Self {
+    fn needs(mut self, other: impl Into<&'static str>) -> Self {
+        self.needs = Some(other.into());
+        self
+    }
+
+    fn binds_every_transport(mut self) -> Self {
+        self.binds_every_transport = true;
+        self
+    }
+
+    fn skipped_by(self, commands: Commands, reason: &'static str) -> Self {
+        self.skipped_if(values::is_any, commands, reason)
+    }
+
+    fn skipped_if(
+        mut self,
+        has_value: fn(&str) -> bool,
+        commands: Commands,
+        reason: &'static str,
+    ) -> Self {
         self.skips.push(Skip {
             commands,
             has_value,
+            reason,
             warns: false,
         });
         self
     }
 
-    /// Like [`Self::skipped_by`], for commands that run with another value and must say so.
-    fn replaced_by(mut self, commands: Commands, has_value: fn(&str) -> bool) -> Self {
-        self.skips.push(Skip {
-            commands,
-            has_value,
-            warns: true,
-        });
+    /// Applies to the clause before it, which must skip the option.
+    fn with_warning(mut self) -> Self {
+        if let Some(skip) = self.skips.last_mut() {
+            skip.warns = true;
+        }
+        self
+    }
+
+    fn unplanned(mut self, reason: &'static str) -> Self {
+        self.unplanned = Some(reason);
         self
     }
 

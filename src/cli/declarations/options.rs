@@ -12,10 +12,9 @@ use super::commands::{
     SERVE, STATS, SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
 };
 use super::values::{
-    asserts_cost, compares_cost, includes_delta, is_any, is_auto, is_list_of_intervals, is_on,
-    is_snapshot,
+    asserts_cost, compares_cost, includes_delta, is_auto, is_list, is_off, is_on, is_snapshot,
 };
-use super::{Declaration, IfUnused, lacks, option};
+use super::{Declaration, lacks, option, reasons};
 use crate::spec::setting::Setting;
 
 pub(super) fn all() -> Vec<Declaration> {
@@ -42,27 +41,52 @@ pub(super) fn all() -> Vec<Declaration> {
 }
 
 fn rates() -> Vec<Declaration> {
+    let several = |name, summary| {
+        option(name, General, &[SWEEPS])
+            .skipped_by(&[CAPACITY], reasons::SEARCHES_RATE)
+            .skipped_by(&[TUNE], reasons::ONE_RATE)
+            .summary(&[SWEEPS], summary)
+    };
+    let range = |name, summary| several(name, summary).replaces(&["rate", "rates"]);
     vec![
         option("rate", General, &[SWEEPS, TUNE, PRODUCER])
+            .replaces(&["rates", "range-start", "range-end", "range-step"])
+            .skipped_by(&[CAPACITY], reasons::SEARCHES_RATE)
             .own_to_tune()
             .summary(&[SWEEPS, TUNE], "Messages a second: 500, 20k, 2M")
             .summary(&[PRODUCER], "Messages a second: 500, 20k, or max"),
-        option("rates", General, &[SWEEPS]).summary(&[SWEEPS], "Several rates: 10k,30k,70k"),
-        option("range-start", General, &[SWEEPS]).summary(&[SWEEPS], "First rate of a sweep"),
-        option("range-end", General, &[SWEEPS]).summary(&[SWEEPS], "Last rate of a sweep"),
-        option("range-step", General, &[SWEEPS]).summary(&[SWEEPS], "Step between rates"),
-        option("repeat", General, &[SWEEPS]).if_unused(IfUnused::Warn),
-        option("resume", General, &[SWEEPS]),
+        several("rates", "Several rates: 10k,30k,70k").replaces(&[
+            "rate",
+            "range-start",
+            "range-end",
+            "range-step",
+        ]),
+        range("range-start", "First rate of a sweep"),
+        range("range-end", "Last rate of a sweep"),
+        range("range-step", "Step between rates"),
+        option("repeat", General, &[SWEEPS])
+            .unplanned(reasons::RUNS_NOTHING)
+            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH)
+            .with_warning(),
+        option("resume", General, &[SWEEPS])
+            .unplanned(reasons::STORES_NOTHING)
+            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH),
         option("dry-run", General, &[SWEEPS, MAINTAIN])
             .only(Delta)
-            .if_unused(IfUnused::Refuse)
+            .binds_every_transport()
+            .skipped_if(is_off, &[SEARCHES], reasons::SWITCHED_OFF)
             .summary(&[BENCH], "Only estimate the time, requests and storage")
             .summary(&[MAINTAIN], "Only say what would expire"),
-        option("max-rate", General, &[CAPACITY]).summary(&[CAPACITY], "Highest rate to try"),
+        option("max-rate", General, &[CAPACITY])
+            .skipped_by(&[SWEEPS, TUNE], reasons::ONLY_A_SEARCH)
+            .summary(&[CAPACITY], "Highest rate to try"),
         option("max-seconds", General, &[SEARCHES])
+            .skipped_by(&[SWEEPS], reasons::ONLY_A_SEARCH)
             .summary(&[CAPACITY], "Time limit of the search")
             .summary(&[TUNE], "Time limit of each confirming run"),
-        option("commit-intervals", General, &[TUNE]).summary(&[TUNE], "What to try"),
+        option("commit-intervals", General, &[TUNE])
+            .skipped_by(&[SWEEPS, CAPACITY], reasons::ONLY_A_SEARCH)
+            .summary(&[TUNE], "What to try"),
     ]
 }
 
@@ -78,14 +102,20 @@ fn objective() -> Vec<Declaration> {
             .own_to_tune()
             .value(Conditions)
             .summary(&[BENCH], "Exit with 4 unless this holds: 'p99<1s'"),
-        option("baseline", Objective, &[SWEEPS]).if_unused(IfUnused::Warn),
+        option("baseline", Objective, &[SWEEPS])
+            .unplanned(reasons::STORES_NOTHING)
+            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH)
+            .with_warning(),
         // A plan compares nothing, and so must not ask for the --baseline that these limits need.
         option("fail-on", Objective, &[SWEEPS])
+            .unplanned(reasons::STORES_NOTHING)
             .also(General, &[COMPARE])
             .own_client_if(compares_cost, lacks::COST_REGRESSIONS)
             .value(Conditions)
-            .if_unused(IfUnused::Warn)
-            .skipped_by(&[PLAN], is_any)
+            .needs("baseline")
+            .skipped_by(&[PLAN], reasons::STORES_NOTHING)
+            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH)
+            .with_warning()
             .summary(&[COMPARE], "Exit with 4 if a figure got worse: 'p99>10%'"),
         option("force", General, &[COMPARE])
             .summary(&[COMPARE], "Also compare runs with different settings"),
@@ -95,14 +125,18 @@ fn objective() -> Vec<Declaration> {
 fn workload() -> Vec<Declaration> {
     vec![
         option("vary", Workload, &[SWEEPS])
+            .skipped_by(&[SEARCHES], reasons::EACH_AXIS)
             .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
         option(Setting::Duration, Workload, &[RUNS, PRODUCER])
             .own_client_if(is_auto, lacks::AUTO_DURATION)
             .own_to_tune()
             .varies()
-            .replaced_by(&[CAPACITY], is_auto)
+            .replaces(&["messages"])
+            .skipped_if(is_auto, &[CAPACITY], reasons::CHOOSES_DURATION)
+            .with_warning()
             .summary(&[RUNS, PRODUCER], "Length of a run"),
         option("messages", Workload, &[PRODUCER])
+            .replaces(&[Setting::Duration])
             .summary(&[PRODUCER], "How many to send, instead of a duration"),
         option(Setting::Producers, Workload, &[RUNS, CONSUMER])
             .also(General, &[PRELOAD])
@@ -116,7 +150,9 @@ fn workload() -> Vec<Declaration> {
         option(Setting::Tables, Workload, &[RUNS]).varies(),
         option(Setting::Arrival, Workload, &[RUNS, PRODUCER]).varies(),
         option(Setting::Seed, Workload, &[RUNS, PRODUCER]).varies(),
-        option(Setting::ConsumerPause, Workload, &[RUNS]).varies(),
+        option(Setting::ConsumerPause, Workload, &[RUNS])
+            .unplanned(reasons::RUNS_NOTHING)
+            .varies(),
         option("schedule-share", Workload, &[PRODUCER]),
         option("start-on-stdin", General, &[PRODUCER]),
         option("producer-id", General, &[PRODUCER]),
@@ -128,19 +164,29 @@ fn messages() -> Vec<Declaration> {
     let message = |name| option(name, Messages, &[RUNS, PRODUCER]).varies();
     vec![
         message(Setting::MessageSize).summary(&[RUNS, PRODUCER], "Size of a message: 300B, 1KiB"),
-        message(Setting::Payload),
+        message(Setting::Payload).replaces(&[Setting::CompressionRatio]),
         message(Setting::PayloadFile)
+            .replaces(&[
+                Setting::MessageSize,
+                Setting::Payload,
+                Setting::CompressionRatio,
+            ])
             .summary(&[RUNS, PRODUCER], "Send your own messages, one a line"),
-        message(Setting::PayloadFormat),
-        message(Setting::CompressionRatio).summary(&[PLAN], "How well your messages compress: 4"),
+        message(Setting::PayloadFormat).needs(Setting::PayloadFile),
+        message(Setting::CompressionRatio)
+            .replaces(&[Setting::Payload])
+            .summary(&[PLAN], "How well your messages compress: 4"),
         message(Setting::Keys).summary(&[PRODUCER], "Give messages one of this many keys"),
         // A user of `send` may have exported the variable.
         message(Setting::Key)
+            .needs(Setting::PayloadFile)
+            .replaces(&[Setting::Keys, Setting::KeyDistribution])
             .also(General, &[PIPES])
             .without_variable_in(&[RUNS, PRODUCER]),
-        message(Setting::KeyDistribution),
+        message(Setting::KeyDistribution).needs(Setting::Keys),
         message(Setting::PartitionBy),
         message(Setting::Schema)
+            .needs(Setting::PayloadFile)
             .also(General, &[SEND])
             .own_client(lacks::ROWS)
             .summary(
@@ -164,6 +210,7 @@ fn table() -> Vec<Declaration> {
                 "The queue: s3://BUCKET/PATH, or PATH",
             ),
         table("prefix", &[RUNS])
+            .unplanned(reasons::SENDS_NOTHING)
             .also(General, &[CHECK, CLEAN])
             .without_variable_in(&[CLEAN])
             .summary(&[BENCH], "Path in the bucket")
@@ -174,17 +221,16 @@ fn table() -> Vec<Declaration> {
             .hidden_in(&[PLAN, SEARCHES])
             .varies()
             .summary(&[BENCH, ROLES], "s3mq, or the ordinary deltalake library"),
-        // `tune` chooses the interval itself.
         table(Setting::CommitInterval, &[RUNS, ROLES, SEND])
             .varies()
             .value(Variants)
-            .skipped_by(&[TUNE], is_any)
-            .replaced_by(&[CAPACITY], is_list_of_intervals)
+            .skipped_by(&[TUNE], reasons::SEARCHES_INTERVAL)
             .summary(&[SWEEPS, CAPACITY, PRODUCER, SEND], "Time between commits")
             .summary(&[CONSUMER], "The producers' time between commits"),
         table(Setting::GroupCommit, &[RUNS, PRODUCER, SEND])
             .also(General, &[PRELOAD])
             .own_client_if(is_on, lacks::GROUP_COMMIT)
+            .skipped_if(is_list, &[TUNE], reasons::SEARCHES_GROUP_COMMIT)
             .own_to_tune()
             .varies()
             .without_variable_in(&[SEND])
@@ -200,9 +246,12 @@ fn table() -> Vec<Declaration> {
             .varies()
             .summary(&[RUNS, MAINTAIN], "How long messages are kept: 1h, 7d"),
         option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
+            .needs(Setting::Retention)
             .own_client(lacks::RETENTION)
             .summary(&[MAINTAIN], "Wait for subscriptions"),
-        table(Setting::PreloadVersions, &[RUNS]).varies(),
+        table(Setting::PreloadVersions, &[RUNS])
+            .unplanned(reasons::RUNS_NOTHING)
+            .varies(),
         table("append-to-existing", &[PRODUCER, SEND])
             .also(General, &[PRELOAD, CHECKPOINT])
             .own_client(lacks::OTHER_TABLES),
@@ -211,7 +260,7 @@ fn table() -> Vec<Declaration> {
             .prices_kafka()
             .varies()
             .summary(&[PLAN, SEND], "none, lz4 or zstd"),
-        option("keep-data", Table, &[RUNS]),
+        option("keep-data", Table, &[RUNS]).unplanned(reasons::RUNS_NOTHING),
     ]
 }
 
@@ -231,10 +280,12 @@ fn consuming() -> Vec<Declaration> {
             ),
         option("expected-messages", General, &[CONSUMER])
             .summary(&[CONSUMER], "Stop after this many messages"),
-        option("pause-seconds", General, &[CONSUMER]),
-        option("pause-after-seconds", General, &[CONSUMER]),
+        option("pause-seconds", General, &[CONSUMER]).needs("pause-after-seconds"),
+        option("pause-after-seconds", General, &[CONSUMER]).needs("pause-seconds"),
         option("wait-timeout-seconds", Timeouts, &[CONSUMER]),
-        option(Setting::DrainTimeoutSeconds, Timeouts, &[RUNS, CONSUMER]).varies(),
+        option(Setting::DrainTimeoutSeconds, Timeouts, &[RUNS, CONSUMER])
+            .unplanned(reasons::RUNS_NOTHING)
+            .varies(),
         polling(Setting::Poll).also(General, &[PRODUCER]).varies(),
         polling(Setting::PollIntervalMs).varies(),
         flow("max-inflight-messages"),
@@ -250,8 +301,8 @@ fn subscription() -> Vec<Declaration> {
             .own_client(lacks::SUBSCRIPTIONS)
             .varies()
     };
-    let delivery = |name| common(name).only(Delta);
-    let handler = |name| common(name).only(DeltaAlone).if_unused(IfUnused::Refuse);
+    let delivery = |name| common(name).needs(Setting::Subscription).only(Delta);
+    let handler = |name| delivery(name).only(DeltaAlone).binds_every_transport();
     vec![
         common(Setting::Subscription)
             .also(General, &[RECEIVE, STATS, SUBSCRIPTION])
@@ -266,26 +317,30 @@ fn subscription() -> Vec<Declaration> {
         delivery(Setting::SubscriptionType).also(General, &[RECEIVE]),
         delivery(Setting::AckIntervalMs).also(General, &[RECEIVE]),
         delivery(Setting::LeaseSeconds).also(General, &[RECEIVE]),
-        delivery(Setting::ReceiverQueueSize),
-        delivery(Setting::MaxEntries),
-        delivery(Setting::MaxReadBytes),
-        delivery(Setting::MaxAckHoles),
+        delivery(Setting::ReceiverQueueSize).unplanned(reasons::WITHIN_CONSUMER),
+        delivery(Setting::MaxEntries).unplanned(reasons::WITHIN_CONSUMER),
+        delivery(Setting::MaxReadBytes).unplanned(reasons::WITHIN_CONSUMER),
+        delivery(Setting::MaxAckHoles).unplanned(reasons::WITHIN_CONSUMER),
         handler(Setting::Receivers),
         handler(Setting::WorkTimeUs),
-        handler(Setting::AckTimeoutSeconds),
-        handler(Setting::NackRate),
-        handler(Setting::NackDelayMs),
-        handler(Setting::MaxRedeliveries),
+        handler(Setting::AckTimeoutSeconds).unplanned(reasons::HANDLED_ONCE),
+        handler(Setting::NackRate).unplanned(reasons::HANDLED_ONCE),
+        handler(Setting::NackDelayMs).unplanned(reasons::HANDLED_ONCE),
+        handler(Setting::MaxRedeliveries).unplanned(reasons::HANDLED_ONCE),
     ]
 }
 
 fn measurement() -> Vec<Declaration> {
     vec![
-        option(Setting::IntervalSeconds, Measurement, &[RUNS, ROLES]),
-        option("percentiles", Measurement, &[RUNS, CONSUMER]),
-        option(Setting::WarmupSeconds, Measurement, &[RUNS, CONSUMER]),
+        option(Setting::IntervalSeconds, Measurement, &[RUNS, ROLES])
+            .unplanned(reasons::STORES_NOTHING),
+        option("percentiles", Measurement, &[RUNS, CONSUMER]).unplanned(reasons::STORES_NOTHING),
+        option(Setting::WarmupSeconds, Measurement, &[RUNS, CONSUMER])
+            .unplanned(reasons::RUNS_NOTHING),
         option("log-frequency", Measurement, &[CONSUMER]),
-        option("round-trips", General, &[CHECK]).only(Delta),
+        option("round-trips", General, &[CHECK])
+            .only(Delta)
+            .skipped_by(&[RUNS], reasons::ONLY_OUTPUT),
     ]
 }
 
@@ -293,6 +348,7 @@ fn output() -> Vec<Declaration> {
     let path = |name, heading, commands| option(name, heading, commands).value(OutputPath);
     vec![
         path("output-dir", Output, &[RUNS])
+            .unplanned(reasons::STORES_NOTHING)
             .own_to_tune()
             .summary(&[BENCH, SEARCHES], "Where results go"),
         path("output-path", Output, &[CONSUMER])
@@ -301,10 +357,12 @@ fn output() -> Vec<Declaration> {
         path("hlog-output-path", Output, &[CONSUMER]),
         path("output", General, &[REPORT])
             .summary(&[REPORT], "The file to write: .html, .svg or .md"),
-        path("chart", General, &[PLAN]).summary(&[PLAN], "Draw the cost against the throughput"),
+        path("chart", General, &[PLAN])
+            .skipped_by(&[BENCH, SEARCHES], reasons::ONLY_OUTPUT)
+            .summary(&[PLAN], "Draw the cost against the throughput"),
         path("save-payloads", General, &[PROFILE]),
-        option("raw-output", Output, &[RUNS]),
-        option("tag", Output, &[RUNS]),
+        option("raw-output", Output, &[RUNS]).unplanned(reasons::STORES_NOTHING),
+        option("tag", Output, &[RUNS]).unplanned(reasons::STORES_NOTHING),
         option("json", Output, &[RUNS])
             .also(General, &[STATS])
             .own_to_tune()
@@ -313,6 +371,7 @@ fn output() -> Vec<Declaration> {
             .summary(&[REPORT, COMPARE], "Print Markdown for a pull request"),
         option("verbose", Output, &[RUNS]).also(General, &[WORKER]),
         option("quiet", Output, &[RUNS, ROLES, SEND])
+            .unplanned(reasons::RUNS_NOTHING)
             .also(Process, &[PRELOAD])
             .own_to_tune(),
         option("progress", Output, &[ROLES])
@@ -342,12 +401,16 @@ fn embedded_store() -> Vec<Declaration> {
             .only(Delta)
     };
     vec![
-        embedded("data-dir").value(OutputPath),
-        embedded("store-model").if_unused(IfUnused::Refuse).summary(
+        embedded("data-dir")
+            .unplanned(reasons::SENDS_NOTHING)
+            .value(OutputPath),
+        embedded("store-model").binds_every_transport().summary(
             &[BENCH, SEARCHES],
             "Imitate s3-standard, s3-express or minio-lan",
         ),
-        embedded("faults").if_unused(IfUnused::Refuse),
+        embedded("faults")
+            .unplanned(reasons::NO_FAULTS)
+            .binds_every_transport(),
         option("listen", General, &[SERVE]),
         option("max-object-mib", General, &[SERVE]),
         option("max-memory-mib", General, &[SERVE]),
@@ -375,15 +438,24 @@ fn store() -> Vec<Declaration> {
             .also(General, &[SERVE])
             .value(Address)
             .summary(SHOWING, "Your bucket"),
-        store("region"),
-        store("addressing"),
-        store("ca-cert"),
-        store("insecure"),
-        store("create-bucket").summary(&[CHECK], "Create the bucket if it doesn't exist"),
-        store(Setting::NoHedging).only(Delta).varies(),
-        timeout(Setting::RequestTimeoutSeconds),
-        timeout(Setting::RetryTimeoutSeconds),
-        timeout(Setting::StallTimeoutSeconds),
+        store("region").unplanned(reasons::OWN_PRICES),
+        store("addressing").unplanned(reasons::SENDS_NOTHING),
+        store("ca-cert")
+            .unplanned(reasons::SENDS_NOTHING)
+            .replaces(&["insecure"]),
+        store("insecure")
+            .unplanned(reasons::SENDS_NOTHING)
+            .replaces(&["ca-cert"]),
+        store("create-bucket")
+            .unplanned(reasons::SENDS_NOTHING)
+            .summary(&[CHECK], "Create the bucket if it doesn't exist"),
+        store(Setting::NoHedging)
+            .unplanned(reasons::NO_FAULTS)
+            .only(Delta)
+            .varies(),
+        timeout(Setting::RequestTimeoutSeconds).unplanned(reasons::NO_FAULTS),
+        timeout(Setting::RetryTimeoutSeconds).unplanned(reasons::NO_FAULTS),
+        timeout(Setting::StallTimeoutSeconds).unplanned(reasons::NO_FAULTS),
     ]
 }
 
@@ -396,18 +468,20 @@ fn kafka() -> Vec<Declaration> {
         kafka(name).also(General, &[PROFILE])
     }
     vec![
-        // Of two transports, `tune` runs only Delta.
         option(Setting::Transport, Kafka, &[RUNS, ROLES, CHECK, CLEAN])
             .without_variable_in(&[CLEAN])
             .varies()
             .value(Variants)
-            .skipped_by(&[TUNE], includes_delta)
+            .skipped_if(includes_delta, &[TUNE], reasons::ONLY_DELTA)
             .summary(SHOWING, "delta, kafka, or both: delta,kafka"),
         profiled("kafka-bootstrap")
+            .unplanned(reasons::SENDS_NOTHING)
             .value(Address)
             .summary(SHOWING, "Kafka's brokers"),
-        profiled("kafka-topic"),
-        profiled("kafka-properties"),
+        profiled("kafka-topic")
+            .unplanned(reasons::SENDS_NOTHING)
+            .replaces(&[Setting::KafkaPartitions, Setting::KafkaReplicationFactor]),
+        profiled("kafka-properties").unplanned(reasons::SENDS_NOTHING),
         profiled(Setting::KafkaConfig)
             .value(Properties)
             .prices_kafka()
@@ -422,13 +496,18 @@ fn kafka() -> Vec<Declaration> {
 fn fleet() -> Vec<Declaration> {
     vec![
         option("run", Fleet, &[RUNS])
+            .needs("workers")
             .also(General, &[WORKER, CLEAN])
             .without_variable_in(&[CLEAN])
             .own_to_tune()
             .summary(&[WORKER], "The path that the bench was given")
             .summary(&[CLEAN], "Delete what a bench with workers has left"),
-        option("workers", Fleet, &[RUNS]),
-        option("join-timeout-seconds", Fleet, &[RUNS]).also(General, &[WORKER]),
+        option("workers", Fleet, &[RUNS])
+            .unplanned(reasons::RUNS_NOTHING)
+            .needs("run"),
+        option("join-timeout-seconds", Fleet, &[RUNS])
+            .unplanned(reasons::RUNS_NOTHING)
+            .also(General, &[WORKER]),
         option("role", General, &[WORKER])
             .summary(&[WORKER], "Take only this role: producer or consumer"),
         option("name", General, &[WORKER]).summary(&[WORKER], "Name of this worker in results"),
@@ -458,6 +537,7 @@ fn send_and_receive() -> Vec<Declaration> {
             .summary(&[SEND], "Split each message into key and data here")
             .summary(&[RECEIVE], "Print keys too, followed by this delimiter"),
         option("add-columns", General, &[SEND])
+            .needs(Setting::Schema)
             .summary(&[SEND], "Add the columns that the queue lacks"),
         option("rejected", General, &[SEND])
             .value(OutputPath)
@@ -482,7 +562,9 @@ fn upkeep() -> Vec<Declaration> {
         option("deleted-file-retention", General, &[MAINTAIN]),
         option("clear-append-only", General, &[MAINTAIN]),
         option("yes", General, &[CLEAN]).summary(&[CLEAN], "Don't prompt for confirmation"),
-        option("results", General, &[CLEAN]).without_variable_in(&[CLEAN]),
+        option("results", General, &[CLEAN])
+            .needs("run")
+            .without_variable_in(&[CLEAN]),
         option("versions", General, &[PRELOAD]).summary(&[PRELOAD], "How many versions to add"),
         option("columns", General, &[PRELOAD]),
         option("at-version", General, &[CHECKPOINT]),

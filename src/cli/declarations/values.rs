@@ -1,10 +1,9 @@
 //! Recognizes the values for which a declaration makes an exception.
 
-use crate::cli::commands::bench::{CommitIntervals, RunLength};
+use crate::cli::commands::bench::RunLength;
 use crate::cli::parsing::values::{parse_start, parse_switch};
 use crate::judge::Limit;
 use crate::spec::assertion::Assertion;
-use crate::spec::options::CommitInterval;
 use s3mq_queue::StartAt;
 
 pub(super) fn is_any(_value: &str) -> bool {
@@ -19,9 +18,12 @@ pub(super) fn is_auto(duration: &str) -> bool {
     duration.parse().is_ok_and(RunLength::is_auto)
 }
 
-/// A comma alone makes no list, since it may group the digits of one interval.
-pub(super) fn is_list_of_intervals(text: &str) -> bool {
-    text.parse::<CommitInterval>().is_err() && text.parse::<CommitIntervals>().is_ok()
+pub(super) fn is_list(text: &str) -> bool {
+    text.contains(',')
+}
+
+pub(super) fn is_off(switch: &str) -> bool {
+    parse_switch(switch) == Ok(false)
 }
 
 pub(super) fn is_on(switch: &str) -> bool {

@@ -12,13 +12,7 @@ use crate::spec::workload::{KeyColumn, RowTable};
 pub(crate) struct SchemaArgs {
     /// Send the JSON objects of --payload-file as rows of a table with this schema, in Delta's JSON
     /// form. The table also gets the column `due_us`, and `key` with --keys. Kafka gets the JSON
-    #[arg(
-        long,
-        setting = Setting::Schema,
-        value_name = "FILE",
-        requires = "payload_file",
-        conflicts_with = "data_encoding"
-    )]
+    #[arg(long, setting = Setting::Schema, value_name = "FILE", conflicts_with = "data_encoding")]
     schema: Option<PathBuf>,
 }
 

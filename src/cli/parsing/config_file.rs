@@ -11,20 +11,20 @@ use toml::{Spanned, Value};
 
 use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{
-    clash, has_properties, is_given, is_on_command_line, is_repeatable, is_switch, name_in,
-    option_named, override_each_other, required_with,
+    conflict, has_properties, is_given, is_on_command_line, is_repeatable, is_switch, name_in,
+    option_named, overrides,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
-use super::vary::{VARY, split_axis};
 use super::{mistakes, secrets};
 use crate::base::exit::Failure;
 use crate::base::input;
 use crate::cli::commands::bench::CommitIntervals;
-use crate::cli::declarations::commands::TUNE;
+use crate::cli::declarations::commands::{RUNS, TUNE};
 use crate::cli::declarations::{ValueKind, declaration_of, declared};
 use crate::cli::given_file;
 use crate::console::terminal::eprint_warning;
 use crate::spec::kafka::Property;
+use crate::spec::setting::Setting;
 use s3mq_queue::command::user_text::trim_file_marks;
 use s3mq_server::read_toml;
 
@@ -54,15 +54,19 @@ pub(super) struct FileOptions {
     /// The names of the options that only the file gives.
     pub(super) names: Vec<String>,
     /// All entries of the file, including those that this command doesn't use.
-    pub(super) entries: BTreeMap<String, Value>,
+    entries: BTreeMap<String, Value>,
 }
 
 impl FileOptions {
     pub(super) fn value_of(&self, name: &str) -> Option<&Value> {
-        let mut entries = self.entries.iter();
-        let (_, value) =
-            entries.find(|(key, _)| key.replace('_', "-").eq_ignore_ascii_case(name))?;
-        Some(value)
+        let alias = name.parse().ok().and_then(Setting::pathway_flag);
+        for (key, value) in &self.entries {
+            let key = key.replace('_', "-").to_ascii_lowercase();
+            if key == name || Some(key.as_str()) == alias {
+                return Some(value);
+            }
+        }
+        None
     }
 
     /// Keeps the option called `name` from the command.
@@ -117,15 +121,11 @@ pub(super) fn read(line: &[OsString], definition: &Command) -> Result<FileOption
         .filter_map(|flag| name_in(flag))
         .map(str::to_owned)
         .collect();
-    let mut options = FileOptions {
+    Ok(FileOptions {
         flags,
         names,
         entries,
-    };
-    if !declared(VARY).is_taken_by(name) {
-        file.skip_dependents_of_varied(&mut options);
-    }
-    Ok(options)
+    })
 }
 
 /// A `--config` file, and the command line that it adds options to.
@@ -191,7 +191,7 @@ impl<'a> ConfigFile<'a> {
         used_keys: &mut Vec<UsedKey<'a>>,
     ) -> Result<Vec<String>, String> {
         let Some(option) = option_named(self.command, name) else {
-            self.refuse_unknown_key(name, value)?;
+            self.check_foreign_entry(name, value)?;
             return Ok(Vec::new());
         };
         let is_overridden = self.is_overridden(option);
@@ -223,7 +223,7 @@ impl<'a> ConfigFile<'a> {
         if !flags.is_empty() && !is_repeatable(option) {
             if let Some(earlier) = used_keys
                 .iter()
-                .find(|key| clash(self.command, option, key.option))
+                .find(|key| option == key.option || conflict(self.command, option, key.option))
             {
                 return Err(format!(
                     "conflicts with `{}`; remove one of them",
@@ -235,65 +235,41 @@ impl<'a> ConfigFile<'a> {
         Ok(flags)
     }
 
-    /// Removes the options that require an option which the file only varies, such as
-    /// `key-distribution` beside `vary = ["keys=5,50"]`. This is for a command that ignores `vary`.
-    fn skip_dependents_of_varied(&self, options: &mut FileOptions) {
-        let mut only_varied = Vec::new();
-        for axis in options.texts_of(VARY) {
-            if let Some((name, _)) = split_axis(axis)
-                && let Some(option) = option_named(self.command, name)
-                && let Some(name) = option.get_long()
-                && !is_given(self.given, option)
-                && !options.names.iter().any(|other| other == name)
-            {
-                only_varied.push(name);
-            }
-        }
-        if only_varied.is_empty() {
-            return;
-        }
-
-        for flag in options.flags.clone() {
-            let required = required_with(self.command, &flag);
-            if let Some(varied) = required
-                .iter()
-                .find(|name| only_varied.contains(&name.as_str()))
-                && let Some(name) = name_in(&flag)
-            {
-                eprint_warning(&format!(
-                    "`{name}` is ignored, since it needs `{varied}`, which the file only varies"
-                ));
-                options.remove(name);
-            }
-        }
-    }
-
     /// Whether the command must skip this entry, which a bench would use.
     fn is_only_for_benches(&self, name: &str, value: &Value) -> bool {
         match option_named(self.command, name) {
-            Some(option) => {
-                declaration_of(option).is_skipped_by(self.command.get_name(), &list_text(value))
-            }
+            Some(option) => self.skips(option, value),
             None => self.option_of_bench(name).is_some(),
         }
+    }
+
+    fn skips(&self, option: &Arg, value: &Value) -> bool {
+        let skip = declaration_of(option).skip_of(self.command.get_name(), &list_text(value));
+        skip.is_some()
     }
 
     fn option_of_bench(&self, name: &str) -> Option<&'a Arg> {
         option_named(self.definition.find_subcommand("bench")?, name)
     }
 
-    /// Refuses a key unless some command that takes `--config` has such an option. Those commands
-    /// may share one file.
-    fn refuse_unknown_key(&self, name: &str, value: &Value) -> Result<(), String> {
+    /// Checks an entry that isn't an option of this command. The commands that take `--config` may
+    /// share one file, but one that measures or plans needs a reason to skip an entry.
+    fn check_foreign_entry(&self, name: &str, value: &Value) -> Result<(), String> {
         let commands: Vec<&Command> = self
             .definition
             .get_subcommands()
             .filter(|command| declared(CONFIG).is_taken_by(command.get_name()))
             .collect();
-        if commands
+        let own = self.command.get_name();
+        if let Some(option) = commands
             .iter()
-            .any(|command| option_named(command, name).is_some())
+            .find_map(|command| option_named(command, name))
         {
+            if RUNS.contains(&own) && !self.skips(option, value) {
+                return Err(format!(
+                    "is no option of s3mq {own}, and can't be ignored; remove it"
+                ));
+            }
             return Ok(());
         }
         if value.is_table() {
@@ -308,7 +284,7 @@ impl<'a> ConfigFile<'a> {
         Err(problem)
     }
 
-    /// Whether a flag or a variable sets this option, or an option that conflicts with it. For
+    /// Whether a flag or a variable sets this option, or an option that replaces it. For
     /// example, a given rate overrides the file's range.
     fn is_overridden(&self, option: &Arg) -> bool {
         if is_switched_off(option) {
@@ -317,7 +293,7 @@ impl<'a> ConfigFile<'a> {
         self.command
             .get_arguments()
             .filter(|other| is_given(self.given, other))
-            .any(|other| option == other || override_each_other(self.command, option, other))
+            .any(|other| overrides(other, option))
     }
 
     /// Warns if the overridden option, whose key is `name`, has conditions that decide the exit

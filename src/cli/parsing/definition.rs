@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use clap::{Arg, CommandFactory, Id};
 use strum::IntoEnumIterator;
 
-use super::options::{command_in, name_in, option_named, override_each_other};
+use super::options::{command_in, name_in, option_named, overrides};
 use super::{config_file, help, secrets, values};
 use crate::base::units;
 use crate::cli::declarations::{declaration_of, declared};
@@ -141,7 +141,7 @@ pub(super) fn without_variables(
     })
 }
 
-/// Lets a flag override the environment variables of the options that it conflicts with. For
+/// Lets a flag override the environment variables of the options that it replaces. For
 /// example, `--range-start` makes the command ignore `S3MQ_RATE`.
 pub(crate) fn without_overridden_variables(
     definition: clap::Command,
@@ -160,7 +160,7 @@ pub(crate) fn without_overridden_variables(
     })
 }
 
-/// The options whose variable is set, and which conflict with a `typed` flag.
+/// The options whose variable is set, and which a `typed` flag replaces.
 fn overridden_options(command: &clap::Command, typed: &[OsString]) -> Vec<Id> {
     let flags: Vec<&Arg> = typed
         .iter()
@@ -174,7 +174,7 @@ fn overridden_options(command: &clap::Command, typed: &[OsString]) -> Vec<Id> {
         if is_variable_set
             && flags
                 .iter()
-                .any(|flag| override_each_other(command, option, flag))
+                .any(|flag| *flag != option && overrides(flag, option))
         {
             overridden.push(option.get_id().clone());
         }

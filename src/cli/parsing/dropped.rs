@@ -1,92 +1,113 @@
-//! Finds the settings of a `--config` file or a variable that a command doesn't use, although they
-//! would change its answer.
+//! Finds the settings that a command doesn't use. It says so where a reader might believe that they
+//! held, and refuses those that would have changed its result.
 
 use clap::Arg;
 
 use super::config_file::{FileOptions, list_text};
 use super::definition::variable_of;
-use super::given_options::{FILE_SOURCE, GivenOptions, option_values};
-use super::options::{clash, is_given, is_switch, option_named, setting_of};
+use super::given_options::{GivenOptions, OptionOrigin};
+use super::options::{is_given, is_switch, option_named, overrides, setting_of};
 use super::transports::TransportChoice;
-use super::vary::{shared_axes, split_axis, varied_list};
+use super::vary::{SharedAxis, shared_axes, split_axis, varied_list};
+use crate::base::amounts::listed;
+use crate::base::exit::Failure;
 use crate::cli::declarations::commands::RUNS;
-use crate::cli::declarations::{self, IfUnused, declaration_of};
+use crate::cli::declarations::{self, declaration_of, declared};
 use crate::cli::storage::variable;
 use crate::spec::setting::Setting;
-use crate::spec::variant::VariedOption;
+use crate::spec::variant::{VariedOption, distinct};
 
-/// A clause for each dropped setting.
-pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<String> {
+/// A clause for each dropped setting of the `--config` file or of a variable.
+pub(super) fn dropped_settings(
+    given: &GivenOptions,
+    file: &FileOptions,
+) -> Result<Vec<String>, Failure> {
     let command = given.command.get_name();
     let mut clauses = Vec::new();
     if !RUNS.contains(&command) {
-        return clauses;
+        return Ok(clauses);
     }
 
     for axis in shared_axes(file) {
-        clauses.extend(dropped_axis(&axis.text, &axis.source, given));
+        clauses.extend(dropped_axis(&axis, given)?);
     }
-
-    for (key, value) in &file.entries {
-        clauses.extend(replaced_entry(key, &list_text(value), given));
+    for declaration in declarations::all() {
+        let name = declaration.name;
+        let mut value = file.value_of(name).map(list_text);
+        match option_named(&given.command, name) {
+            Some(option) if is_given(&given.matches, option) => continue,
+            Some(_) => {}
+            None => value = value.or(variable(&variable_of(name))),
+        }
+        if let Some(value) = value
+            && let Some(skip) = declaration.skip_of(command, &value)
+            && skip.warns
+        {
+            clauses.push(format!("`{name}` is ignored, since {}", skip.reason));
+        }
     }
+    Ok(clauses)
+}
 
-    for option in declarations::all() {
-        if option.if_unused != IfUnused::Warn || option.is_taken_by(command) {
-            continue;
+/// A clause for each reason why typed flags have no effect on a plan. A plan takes them anyway, so
+/// that it can be asked with the command line of a bench.
+pub(crate) fn unplanned_flags(given: &GivenOptions) -> Vec<String> {
+    let mut clauses = Vec::new();
+    let mut typed = given.values();
+    typed.retain(|own| given.origin(own.name()) == OptionOrigin::Flag);
+    for reason in distinct(
+        typed
+            .iter()
+            .filter_map(|own| declared(own.name()).unplanned),
+    ) {
+        let mut flags = Vec::new();
+        for own in &typed {
+            if declared(own.name()).unplanned == Some(reason) {
+                flags.push(format!("--{}", own.name()));
+            }
         }
-        let name = option.name;
-        let is_set = file.value_of(name).is_some() || variable(&variable_of(name)).is_some();
-        if is_set {
-            clauses.push(format!("`{name}` is ignored, since only a bench takes it"));
-        }
+        let has = if flags.len() == 1 { "has" } else { "have" };
+        clauses.push(format!(
+            "{} {has} no effect, since {reason}",
+            listed(&flags)
+        ));
     }
     clauses
 }
 
-/// Says what the command uses instead of a `value` in the file that only a bench takes.
-fn replaced_entry(key: &str, value: &str, given: &GivenOptions) -> Option<String> {
-    let option = option_named(&given.command, key)?;
-    let is_replaced = declaration_of(option).is_replaced_by(given.command.get_name(), value);
-    if !is_replaced || is_given(&given.matches, option) {
-        return None;
-    }
-    let used = used_value(option, given);
-    Some(format!(
-        "{FILE_SOURCE} has `{key} = {value}` for a bench, but this command uses {used}"
-    ))
-}
+/// Says what the command uses instead of an `OPTION=LIST`; `None` if it uses that list. Fails if the
+/// command would fall back on a default.
+fn dropped_axis(axis: &SharedAxis, given: &GivenOptions) -> Result<Option<String>, Failure> {
+    let Some((name, list)) = split_axis(&axis.text) else {
+        return Ok(None);
+    };
+    let Some(option) = option_named(&given.command, name) else {
+        return Ok(None);
+    };
+    let Some(setting) = setting_of(option) else {
+        return Ok(None);
+    };
+    let command = given.command.get_name();
+    let varies = format!("{} varies {setting}", axis.source);
 
-/// Says what the command uses instead of an `OPTION=LIST`; `None` if it uses that list.
-fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String> {
-    let (name, list) = split_axis(axis)?;
-    let mut option = option_named(&given.command, name)?;
-    let name = setting_of(option)?;
-
-    if given.varied.contains(&name) {
-        let used = varied_list(name.flag(), given)?;
-        if values_of(name, used) == values_of(name, list) {
-            return None;
+    let instead = if given.varied.contains(&setting) {
+        let used = varied_list(setting.flag(), given).unwrap_or(list);
+        if values_of(setting, used) == values_of(setting, list) {
+            return Ok(None);
         }
-        return Some(format!(
-            "{source} varies {name}, but this command uses other values: {used}"
-        ));
-    }
-
-    if TransportChoice::new(given).skips(declaration_of(option)) {
-        return Some(format!(
-            "{source} varies {name}, but this command's transport has no such option"
-        ));
-    }
-
-    if name == Setting::CommitInterval {
-        // `tune` has a list of its own.
-        option = option_named(&given.command, "commit-intervals").unwrap_or(option);
-    }
-    let used = used_value(option, given);
-    Some(format!(
-        "{source} varies {name}, but this command uses {used}"
-    ))
+        format!("this command uses other values: {used}")
+    } else if TransportChoice::new(given).skips(declaration_of(option)) {
+        "this command's transport has no such option".to_owned()
+    } else if let Some(used) = given_value(option, given) {
+        format!("this command uses {used}")
+    } else if let Some(skip) = declaration_of(option).skip_of(command, list) {
+        skip.reason.to_owned()
+    } else {
+        return Err(Failure::usage(format!(
+            "{varies}, but `s3mq {command}` takes only one value; choose it with --{setting}"
+        )));
+    };
+    Ok(Some(format!("{varies}, but {instead}")))
 }
 
 /// Whether each of the `values` of a setting is in the `list`, in any spelling.
@@ -103,23 +124,12 @@ fn values_of(setting: Setting, list: &str) -> Vec<VariedOption> {
         .collect()
 }
 
-/// The option's value in this command, or the option that takes its place.
-fn used_value(option: &Arg, given: &GivenOptions) -> String {
-    for other in given.values() {
-        if other.option != option && clash(&given.command, option, other.option) {
-            return other.flags().join(" ");
-        }
+/// The value that the user has given to the option, or to another one that takes its place.
+fn given_value(option: &Arg, given: &GivenOptions) -> Option<String> {
+    let mut options = given.values().into_iter();
+    let used = options.find(|other| overrides(other.option, option))?;
+    if is_switch(used.option) {
+        return Some(format!("the value {}", used.values.concat()));
     }
-    for own in option_values(&given.matches, &given.command) {
-        if own.option == option && !own.values.is_empty() {
-            if is_switch(option) {
-                return format!("the value {}", own.values[0]);
-            }
-            return own.flags().join(" ");
-        }
-    }
-    match setting_of(option).and_then(Setting::default_in_words) {
-        Some(default) => format!("its default ({default})"),
-        None => "its default".to_owned(),
-    }
+    Some(used.flags().join(" "))
 }

@@ -17,7 +17,7 @@ use crate::spec::setting::Setting;
 pub(super) const FILE_SOURCE: &str = "the --config file";
 
 /// Where an option has its value from. A later origin overrides an earlier one.
-#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum OptionOrigin {
     Default,
     File,
@@ -75,7 +75,7 @@ impl GivenOptions {
         }
     }
 
-    pub(super) fn varies(&self, name: &str) -> bool {
+    pub(crate) fn varies(&self, name: &str) -> bool {
         self.varied.iter().any(|setting| setting.flag() == name)
     }
 

@@ -3,18 +3,19 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{ArgMatches, Command};
+use clap::{Arg, ArgMatches, Command};
 
 use super::definition::variable_of;
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
-use super::options::{command_in, name_in, option_named};
-use super::values::is_destination;
-use crate::base::units::{parse_count, parse_number};
+use super::options::{command_in, is_repeatable, name_in, option_named};
+use super::values::{has_type, is_destination};
+use crate::base::units::{may_be_list, parse_count, parse_number};
 use crate::cli::declarations::{ValueKind, declared};
 use crate::cli::storage;
-use crate::console::terminal::eprint_warning;
+use crate::console::terminal::{eprint_note, eprint_warning};
 use crate::spec::assertion::Assertion;
 use crate::spec::setting::Setting;
 use s3mq_queue::command::user_text::path_warning;
@@ -81,10 +82,15 @@ fn option_for_list(error: &clap::Error, command: &Command) -> Option<String> {
     let value = error.get(ContextKind::InvalidValue)?.to_string();
     let usage = error.get(ContextKind::InvalidArg)?.to_string();
     let name = name_in(usage.split(' ').next()?)?;
-    let plural = format!("{name}s");
     if !value.contains(',') {
         return None;
     }
+    flag_for_list(name, &value, command)
+}
+
+/// The flag that would take `value` as a list for the option called `name`.
+fn flag_for_list(name: &str, value: &str, command: &Command) -> Option<String> {
+    let plural = format!("{name}s");
     if option_named(command, &plural).is_some() {
         return Some(format!("--{plural}"));
     }
@@ -238,12 +244,30 @@ pub(super) fn warn_of_misread_lists(given: &GivenOptions) {
         if name == "rates" || name == "commit-intervals" {
             warn_of_grouped_item(&format!("--{name}"), &text);
         }
+        if takes_one_number(option) && may_be_list(&text) {
+            let mut note = format!(
+                "--{name} {text} is read as one number, {}",
+                text.replace(',', "")
+            );
+            if let Some(flag) = flag_for_list(name, &text, &given.command) {
+                note += &format!("; for several values, use {flag}");
+            }
+            eprint_note(&note);
+        }
         if is_interval && let Some(sum) = text.split(',').find(|item| has_several_durations(item)) {
             eprint_warning(&format!(
                 "--{name} adds up '{sum}' to one interval; separate several intervals with commas"
             ));
         }
     }
+}
+
+fn takes_one_number(option: &Arg) -> bool {
+    let takes_text = has_type::<String>(option) || has_type::<PathBuf>(option);
+    let is_list = option
+        .get_value_names()
+        .is_some_and(|names| names == ["LIST"]);
+    !takes_text && !is_destination(option) && !is_list && !is_repeatable(option)
 }
 
 /// Warns of values in the `list` of `--vary` that probably mean something else.

@@ -3,10 +3,11 @@
 mod clients;
 pub(super) mod config_file;
 pub(super) mod definition;
-mod dropped;
+pub(super) mod dropped;
 pub(super) mod file_marks;
 pub(super) mod given_options;
 pub(super) mod help;
+mod merged;
 pub(super) mod mistakes;
 pub(super) mod options;
 pub(super) mod secrets;
@@ -17,6 +18,7 @@ pub(super) mod vary;
 use std::ffi::OsString;
 
 use clap::FromArgMatches;
+use clap::error::ErrorKind;
 
 use self::given_options::GivenOptions;
 use self::vary::{Combination, Variation};
@@ -35,26 +37,39 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
         parser = help::shortened(parser);
     }
 
+    let options_in = |matches: &clap::ArgMatches| {
+        let Some(mut given) = GivenOptions::new(&definition, matches, &file.names) else {
+            return Err(Failure::usage("give a command; `s3mq --help` lists them"));
+        };
+        given.varied = variation.settings();
+        Ok(given)
+    };
     let mut combinations = Vec::new();
     for choice in variation.choices() {
         let mut line = with_flags(typed, &file.flags);
         line.extend(choice.flags.iter().map(OsString::from));
-        match parser.clone().try_get_matches_from(line) {
+        match parser.clone().try_get_matches_from(&line) {
             Ok(matches) => combinations.push(Combination {
                 variant: choice.variant,
                 matches,
             }),
-            Err(error) => return Ok(Job::Done(print_usage(error, typed, &definition))),
+            Err(error) => {
+                // clap would call every option a flag, wherever it was given.
+                if error.kind() == ErrorKind::ArgumentConflict
+                    && let Ok(matches) = parser.ignore_errors(true).try_get_matches_from(line)
+                {
+                    merged::refuse_conflicts(&options_in(&matches)?)?;
+                }
+                return Ok(Job::Done(print_usage(error, typed, &definition)));
+            }
         }
     }
     let matches = combinations[0].matches.clone();
-    let Some(mut given) = GivenOptions::new(&definition, &matches, &file.names) else {
-        return Err(Failure::usage("give a command; `s3mq --help` lists them"));
-    };
-    given.varied = variation.settings();
+    let mut given = options_in(&matches)?;
     given.combinations = combinations;
     let left_out = clients::fit_deltalake(&given, &file)?;
-    given.dropped = dropped::dropped_settings(&given, &file);
+    given.dropped = dropped::dropped_settings(&given, &file)?;
+    merged::check_needs(&given)?;
     given.dropped.extend_from_slice(&variation.dropped);
 
     // An answer names these settings by itself, so its record needs no clause for them.

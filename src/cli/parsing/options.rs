@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
@@ -16,42 +15,15 @@ pub(crate) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Opti
 }
 
 /// Whether either option is declared to conflict with the other.
-fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+pub(crate) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     command.get_arg_conflicts_with(one).contains(&other)
         || command.get_arg_conflicts_with(other).contains(&one)
 }
 
-/// Whether two options are the same, or conflict.
-pub(crate) fn clash(command: &Command, one: &Arg, other: &Arg) -> bool {
-    one == other || conflict(command, one, other)
-}
-
-/// Whether giving one of these options more directly, as a flag for example, discards the other.
-///
-/// `--resume` and `--repeat` do so although they don't conflict. A job that has `S3MQ_RESUME` set
-/// must still measure anew with `--repeat`, as it always has.
-pub(crate) fn override_each_other(command: &Command, one: &Arg, other: &Arg) -> bool {
-    let mut names = [one.get_long(), other.get_long()];
-    names.sort_unstable();
-    names == [Some("repeat"), Some("resume")] || conflict(command, one, other)
-}
-
-/// The names of the options that a command line with only this `flag` lacks. clap tells what an
-/// option requires only in an error.
-pub(crate) fn required_with(command: &Command, flag: &str) -> Vec<String> {
-    let Err(error) = command.clone().try_get_matches_from(["s3mq", flag]) else {
-        return Vec::new();
-    };
-    let mut names = Vec::new();
-    if error.kind() == ErrorKind::MissingRequiredArgument
-        && let Some(ContextValue::Strings(usages)) = error.get(ContextKind::InvalidArg)
-    {
-        for usage in usages {
-            let name = usage.split(' ').next().and_then(name_in);
-            names.extend(name.map(str::to_owned));
-        }
-    }
-    names
+/// Whether `one` takes the place of `other` if it is given more directly, as a flag for example.
+pub(crate) fn overrides(one: &Arg, other: &Arg) -> bool {
+    let name = other.get_long().unwrap_or_default();
+    one == other || declaration_of(one).replaces.contains(&name)
 }
 
 /// The option's name in `--NAME` or `--NAME=VALUE`.

@@ -6,7 +6,7 @@ use super::given_options::{GivenOptions, OptionOrigin};
 use super::options::is_on_command_line;
 use crate::base::exit::Failure;
 use crate::cli::declarations::commands::{ROLES, RUNS};
-use crate::cli::declarations::{Declaration, IfUnused, Transports, declared};
+use crate::cli::declarations::{Declaration, Transports, declared};
 use crate::spec::TransportKind::{self, Delta, Kafka};
 use crate::spec::setting::Setting;
 
@@ -113,7 +113,7 @@ impl<'a> TransportChoice<'a> {
 
     /// Whether the option has no effect on these transports, and may be in a shared file anyway.
     pub(super) fn skips(&self, option: &Declaration) -> bool {
-        !self.takes(option) && option.if_unused != IfUnused::Refuse
+        !self.takes(option) && !option.binds_every_transport
     }
 
     fn takes(&self, option: &Declaration) -> bool {

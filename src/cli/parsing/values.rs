@@ -51,7 +51,7 @@ fn is_output(option: &Arg) -> bool {
     has_type::<PathBuf>(option) && declaration_of(option).value == ValueKind::OutputPath
 }
 
-fn has_type<T: 'static>(option: &Arg) -> bool {
+pub(super) fn has_type<T: 'static>(option: &Arg) -> bool {
     option.get_value_parser().type_id() == TypeId::of::<T>()
 }
 

@@ -13,7 +13,7 @@ use super::config_file::{
 };
 use super::definition::{variable_of, without_variables};
 use super::given_options::{FILE_SOURCE, GivenOptions, OptionOrigin, OptionValues};
-use super::options::{clash, command_in, has_properties, option_named, setting_of};
+use super::options::{command_in, has_properties, option_named, overrides, setting_of};
 use super::transports::TransportChoice;
 use super::{dropped, mistakes, with_flags};
 use crate::base::exit::Failure;
@@ -125,7 +125,7 @@ pub(super) struct Variation {
     /// The properties of a variable, as flags. clap ignores the variable of an option that is
     /// varied, since the varied values are flags.
     kept_properties: Vec<String>,
-    /// A clause for each option of the file or of a variable that a varied option excludes.
+    /// A clause for each option of the file or of a variable that a varied option replaces.
     pub(super) dropped: Vec<String>,
     /// A clause for each value that the varied values of the same option replace. The answer needs
     /// no such clause, since it names the varied values.
@@ -175,10 +175,9 @@ impl Variation {
             self.keep_properties(option, setting, list, given);
         } else {
             let mut displaced = given.values();
-            displaced.retain(|other| clash(command, option, other.option));
-            let is_overridden = displaced
-                .iter()
-                .any(|other| given.origin(other.name()) > given.origin(VARY));
+            let is_overridden = displaced.iter().any(|other| {
+                overrides(other.option, option) && given.origin(other.name()) > given.origin(VARY)
+            });
             if is_overridden {
                 return Ok(());
             }
@@ -187,10 +186,14 @@ impl Variation {
                     "--{name} is given too; leave it out, or don't vary it"
                 ));
             }
-            let clashing = command
-                .get_arguments()
-                .filter(|other| clash(command, option, other));
-            self.overridden.extend(clashing.cloned());
+            for other in command.get_arguments() {
+                if overrides(option, other)
+                    && given.origin(other.get_long().unwrap_or_default()) <= given.origin(VARY)
+                {
+                    self.overridden.push(other.clone());
+                }
+            }
+            displaced.retain(|other| self.overridden.contains(other.option));
             for other in displaced {
                 self.note_displaced(&other, setting, list, given);
             }
@@ -210,7 +213,7 @@ impl Variation {
         list: &str,
         given: &GivenOptions,
     ) {
-        // clap refuses a flag that conflicts with the varied option.
+        // A flag that conflicts with the varied option is refused later.
         let Some(source) = given.source_of(other.option) else {
             return;
         };

@@ -195,6 +195,11 @@ pub(crate) fn eprint_warning(message: &str) {
     eprint_wrapped(&format!("warning: {message}"));
 }
 
+/// Writes to standard error how the input was understood.
+pub(crate) fn eprint_note(message: &str) {
+    eprint_wrapped(&format!("note: {message}"));
+}
+
 /// Writes to standard error why a command failed. This is the command's last line.
 pub(crate) fn eprint_error(message: &str) {
     clear_bar();

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -196,20 +197,28 @@ fn parse_ratio(text: &str) -> Result<f64, String> {
 /// Messages of the user's own.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PayloadFileArgs {
-    /// Send the records of this file, pipe or s3://BUCKET/KEY in a loop. It holds lines or a JSON
-    /// array, plain or gzip. Each producer keeps it in memory, so the limit is 1 GiB. Timestamps go
-    /// to the column `due_us`, which a table has if it was created with this option
+    /// Send the records of this file, pipe or s3://BUCKET/KEY in a loop; - is standard input. It
+    /// holds lines or JSON, plain or gzip. Each producer keeps it in memory, so the limit is 1 GiB.
+    /// Timestamps go to the column `due_us`, which a table has if it was created with this option
     #[arg(
         long,
         setting = Setting::PayloadFile,
         value_name = "FILE",
+        value_parser = PathBufValueParser::new().map(dash_as_standard_input),
         conflicts_with_all = ["message_size", "payload", "compression_ratio"]
     )]
     pub payload_file: Option<PathBuf>,
 
     /// How the records of --payload-file are delimited
-    #[arg(long, setting = Setting::PayloadFormat, value_enum, requires = "payload_file")]
+    #[arg(long, setting = Setting::PayloadFormat, value_enum)]
     pub payload_format: PayloadFormat,
+}
+
+fn dash_as_standard_input(path: PathBuf) -> PathBuf {
+    if path.as_os_str() == "-" {
+        return PathBuf::from("/dev/stdin");
+    }
+    path
 }
 
 impl PayloadFileArgs {

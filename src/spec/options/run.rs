@@ -54,13 +54,12 @@ pub(crate) struct KeyArgs {
         long,
         setting = Setting::Key,
         value_name = "FIELD",
-        requires = "payload_file",
         conflicts_with_all = ["keys", "key_distribution"]
     )]
     pub key: Option<String>,
 
     /// Distribution of the --keys
-    #[arg(long, setting = Setting::KeyDistribution, value_enum, requires = "keys")]
+    #[arg(long, setting = Setting::KeyDistribution, value_enum)]
     pub key_distribution: KeyDistribution,
 
     /// How the messages are divided among the producers

@@ -38,108 +38,62 @@ pub(crate) struct SubscriptionArgs {
     names: Vec<SubscriptionName>,
 
     /// How the subscription's messages are divided among its consumers
-    #[arg(long, setting = Setting::SubscriptionType, value_enum, requires = "subscription")]
+    #[arg(long, setting = Setting::SubscriptionType, value_enum)]
     subscription_type: SubscriptionType,
 
     /// Message handlers in each consumer process. More than one needs --subscription-type shared or
     /// key_shared
-    #[arg(
-        long,
-        setting = Setting::Receivers,
-        requires = "subscription",
-        value_parser = count::<u16>(1..=1000)
-    )]
+    #[arg(long, setting = Setting::Receivers, value_parser = count::<u16>(1..=1000))]
     receivers: u16,
 
     /// Capacity of each handler's queue, in messages. It is refilled when half empty
-    #[arg(
-        long,
-        setting = Setting::ReceiverQueueSize,
-        requires = "subscription",
-        value_parser = count::<u32>(1..)
-    )]
+    #[arg(long, setting = Setting::ReceiverQueueSize, value_parser = count::<u32>(1..))]
     receiver_queue_size: u32,
 
     /// How long a handler works on a message, in microseconds; `exponential:N` varies it, with a
     /// mean of N
-    #[arg(long, setting = Setting::WorkTimeUs, value_name = "US", requires = "subscription")]
+    #[arg(long, setting = Setting::WorkTimeUs, value_name = "US")]
     #[serde(deserialize_with = "crate::base::text::deserialize")]
     #[schemars(with = "String")]
     work_time_us: WorkTime,
 
     /// Most messages in one delivery to a handler
-    #[arg(
-        long,
-        setting = Setting::MaxEntries,
-        requires = "subscription",
-        value_parser = count::<u32>(1..)
-    )]
+    #[arg(long, setting = Setting::MaxEntries, value_parser = count::<u32>(1..))]
     max_entries: u32,
 
     /// Most bytes in one delivery to a handler. A larger message is delivered alone
-    #[arg(
-        long,
-        setting = Setting::MaxReadBytes,
-        value_parser = parse_bytes,
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::MaxReadBytes, value_parser = parse_bytes)]
     max_read_bytes: u64,
 
     /// Longest time between two saves of acknowledgements; never more than a third of
     /// --lease-seconds
-    #[arg(
-        long,
-        setting = Setting::AckIntervalMs,
-        value_parser = parse_ms,
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::AckIntervalMs, value_parser = parse_ms)]
     ack_interval_ms: u64,
 
     /// Deliver a message again if its handler has not acknowledged it within this time. With 0, it
     /// is delivered again only when another consumer takes over
-    #[arg(
-        long,
-        setting = Setting::AckTimeoutSeconds,
-        value_parser = parse_seconds_or_none,
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::AckTimeoutSeconds, value_parser = parse_seconds_or_none)]
     ack_timeout_seconds: f64,
 
     /// Fraction of messages that handlers reject (nack): 0.01 is one in a hundred
-    #[arg(
-        long,
-        setting = Setting::NackRate,
-        value_name = "SHARE",
-        value_parser = parse_share,
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::NackRate, value_name = "SHARE", value_parser = parse_share)]
     nack_rate: f64,
 
     /// Delay before a rejected message is redelivered
-    #[arg(long, setting = Setting::NackDelayMs, value_parser = parse_ms, requires = "subscription")]
+    #[arg(long, setting = Setting::NackDelayMs, value_parser = parse_ms)]
     nack_delay_ms: u64,
 
     /// Redeliveries before a message moves to the table LAKE_PATH-dead-letter
-    #[arg(
-        long,
-        setting = Setting::MaxRedeliveries,
-        requires = "subscription",
-        value_parser = count::<u32>(1..)
-    )]
+    #[arg(long, setting = Setting::MaxRedeliveries, value_parser = count::<u32>(1..))]
     max_redeliveries: Option<u32>,
 
     /// Deliver no new messages while the acknowledged messages have more than this many
     /// unacknowledged gaps between them
-    #[arg(
-        long,
-        setting = Setting::MaxAckHoles,
-        value_parser = count::<u32>(0..),
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::MaxAckHoles, value_parser = count::<u32>(0..))]
     max_ack_holes: u32,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(long, setting = Setting::LeaseSeconds, requires = "subscription")]
+    #[arg(long, setting = Setting::LeaseSeconds)]
     lease_seconds: Seconds,
 }
 
@@ -256,6 +210,16 @@ impl SubscriptionArgs {
     /// These options; `None` if they name no subscription.
     pub(crate) fn if_named(&self) -> Option<Self> {
         (!self.names.is_empty()).then(|| self.clone())
+    }
+
+    /// The most messages a second that the handlers of one table can take. It is infinite if they
+    /// do no work.
+    pub(crate) fn capacity(&self, consumers: u16) -> f64 {
+        let mut handlers = f64::from(self.receivers);
+        if self.subscription_type.has_members() {
+            handlers *= f64::from(consumers);
+        }
+        handlers * 1e6 / self.work_time_us.mean_us
     }
 
     /// Whether one consumer gets all messages while the others wait.

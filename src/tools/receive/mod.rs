@@ -87,21 +87,16 @@ pub(crate) struct ReceiveOptions {
 
     /// How the subscription's messages are divided among its consumers [default: its current type,
     /// or exclusive for a new one]
-    #[arg(long, value_enum, requires = "subscription")]
+    #[arg(long, value_enum)]
     subscription_type: Option<SubscriptionType>,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(long, setting = Setting::LeaseSeconds, requires = "subscription")]
+    #[arg(long, setting = Setting::LeaseSeconds)]
     lease_seconds: Seconds,
 
     /// Longest time between two saves of acknowledgements; never more than a third of
     /// --lease-seconds
-    #[arg(
-        long,
-        setting = Setting::AckIntervalMs,
-        value_parser = parse_ms,
-        requires = "subscription"
-    )]
+    #[arg(long, setting = Setting::AckIntervalMs, value_parser = parse_ms)]
     ack_interval_ms: u64,
 
     /// Pass over each version that deletes, updates or restores rows, with a warning, instead of

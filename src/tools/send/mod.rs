@@ -39,7 +39,7 @@ pub(crate) struct SendOptions {
     key: Option<String>,
 
     /// Add the nullable columns and struct fields that --schema has and the table lacks
-    #[arg(long, requires = "schema")]
+    #[arg(long)]
     add_columns: bool,
 
     /// If a line doesn't fit the table or seems to be no whole message, append it to this file with

@@ -24,7 +24,7 @@ pub(super) struct BaselineArgs {
     /// Exit with code 4 if a figure is worse than in --baseline by more than this limit, such as
     /// p99>10%. Only a difference that is significant at the 5 % level counts. Needs --repeat 5.
     /// May be repeated
-    #[arg(long, value_name = "FIGURE>PERCENT", requires = "baseline")]
+    #[arg(long, value_name = "FIGURE>PERCENT")]
     fail_on: Vec<Limit>,
 }
 

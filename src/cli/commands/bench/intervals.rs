@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use clap::Arg;
 
-use crate::base::units::parse_number;
+use crate::base::units::{may_be_list, parse_number};
 use crate::spec::options::CommitInterval;
 
 /// At least one commit interval, each once, shortest first.
@@ -50,11 +50,9 @@ impl FromStr for CommitIntervals {
 
 /// Parses one interval or several. Returns at least one interval, each once, shortest first.
 fn parse(text: &str) -> Result<Vec<CommitInterval>, String> {
-    // A single interval is tried first, because its digits may be grouped, as in `1,500`.
-    match text.parse() {
-        Ok(interval) => return Ok(vec![interval]),
-        Err(error) if !text.contains(',') => return Err(error),
-        Err(_) => {}
+    // A comma separates intervals, unless it clearly groups the digits of one, as in `1,500`.
+    if !text.contains(',') || (parse_number(text).is_some() && !may_be_list(text)) {
+        return Ok(vec![text.parse()?]);
     }
     let intervals: Vec<_> = text.split(',').map(parse_item).collect::<Result<_, _>>()?;
     Ok(CommitInterval::sorted(intervals))

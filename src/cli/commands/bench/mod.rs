@@ -133,7 +133,7 @@ async fn measure(
 
 impl Args {
     /// Makes the settings of all variants.
-    fn resolve(&self, given: &GivenOptions) -> Result<Setup, Failure> {
+    pub(super) fn resolve(&self, given: &GivenOptions) -> Result<Setup, Failure> {
         let rates = self.rates.resolve()?;
         let mut variants = variants::expand(given)?;
         if let Some(&highest) = rates.last() {

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::Args;
 use super::setup::Setup;
 use crate::base::exit::{Exit, Failure};
+use crate::cli::parsing::dropped::unplanned_flags;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::console::terminal::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
@@ -72,6 +73,11 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     answer.dropped_settings = &given.dropped;
     setup.warn_of_repeated_records();
     warn_of_kafkas_codec(&setup);
+    if !args.dry_run {
+        for clause in unplanned_flags(given) {
+            eprint_warning(&clause);
+        }
+    }
     if let Some(file) = &chart {
         write_chart(file, &answer, &setup)?;
     }
@@ -227,4 +233,28 @@ fn bench_shows_dollars(setup: &Setup) -> bool {
         info.environment.store_traits.kind = StoreKind::Embedded;
     }
     setup.args().transport.has_kafka() || shows_dollars(&info, &info.goals)
+}
+
+#[cfg(test)]
+impl PlanArgs {
+    /// All that the plan would print or write, for a test that looks for differences.
+    pub(crate) fn outputs(&self, given: &GivenOptions) -> Result<String, Failure> {
+        let setup = resolve(&self.bench, given)?;
+        let objective = self.bench.objective.all();
+        let plans = plan_each(&setup, &objective)?;
+        let mut answer = PlanAnswer::new(&plans, &objective).ok_or(Failure::usage("no plan"))?;
+        answer.is_verbose = true;
+
+        let mut text = plan_answer(&answer).to_string();
+        for rate in plans.iter().flat_map(|plan| &plan.rates) {
+            text += &serde_json::json!(rate).to_string();
+        }
+        let kinds_of_output = [
+            self.chart.is_some(),
+            self.bench.dry_run,
+            setup.args().verbose,
+            setup.config().output.json,
+        ];
+        Ok(format!("{text}{kinds_of_output:?}"))
+    }
 }

@@ -321,6 +321,7 @@ impl SetupArgs {
         if let Some(warning) = self.message.repetition_warning(self.format, Some(&records)) {
             inputs.warnings.push(warning);
         }
+        inputs.warnings.extend(records.warning());
 
         let mean_bytes = records.mean_bytes();
         self.message.message_size = Some(mean_bytes.round() as usize);

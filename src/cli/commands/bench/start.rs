@@ -97,7 +97,7 @@ impl Setup {
         })
     }
 
-    fn configs(&self) -> Vec<Config> {
+    pub(crate) fn configs(&self) -> Vec<Config> {
         self.variants
             .iter()
             .map(|variant| variant.config.clone())

@@ -9,6 +9,8 @@ use crate::spec::assertion::Assertion;
 pub(super) enum Reach {
     #[strum(to_string = "is out of reach with these options")]
     TooExpensive,
+    #[strum(to_string = "needs more or faster handlers")]
+    TooFewHandlers,
     #[strum(to_string = "needs a shorter commit interval; choose it with `s3mq tune`")]
     TooSlow,
     #[strum(to_string = "depends on how often consumers poll")]
@@ -20,8 +22,12 @@ pub(super) enum Reach {
 }
 
 impl Reach {
-    pub(super) fn new(limit: &Assertion, plan: &RatePlan) -> Self {
-        let store = &plan.costs.store;
+    pub(super) fn new(limit: &Assertion, plan: &Plan, rate: &RatePlan) -> Self {
+        let store = &rate.costs.store;
+        let topic = &plan.info.spec.topic;
+        if limit.latency_limit().is_some() && topic.limit_of_handlers(rate.rate).is_some() {
+            return Self::TooFewHandlers;
+        }
         if let Some(latency) = limit.latency_limit()
             && latency.rules_out(store.deployment.commit_seconds)
         {
@@ -36,13 +42,16 @@ impl Reach {
     }
 
     fn depends_on_rate(self) -> bool {
-        matches!(self, Self::TooExpensive | Self::DependsOnPolls)
+        matches!(
+            self,
+            Self::TooExpensive | Self::TooFewHandlers | Self::DependsOnPolls
+        )
     }
 
     /// `None` if only a bench can judge the limit.
     pub(super) fn decision(self) -> Option<Decision> {
         match self {
-            Self::TooExpensive | Self::TooSlow => Some(Decision::Missed),
+            Self::TooExpensive | Self::TooFewHandlers | Self::TooSlow => Some(Decision::Missed),
             Self::DependsOnPolls => Some(Decision::Undecided),
             Self::Unknown => None,
             Self::Within => Some(Decision::Met),
@@ -81,7 +90,7 @@ impl<'a> Forecast<'a> {
             .map(|rate| Self {
                 plan,
                 limit,
-                reach: Reach::new(limit, rate),
+                reach: Reach::new(limit, plan, rate),
                 rate,
             })
             .min_by_key(|forecast| forecast.reach)

@@ -3,8 +3,7 @@
 
 use super::forecast::Reach;
 use super::{PlanAnswer, PlannedRate};
-use crate::base::amounts::latency;
-use crate::base::amounts::listed;
+use crate::base::amounts::{latency, listed, three_digits};
 use crate::cost::{Cheaper, PriceOrigin};
 use crate::report::answer::choice::notes_on_conditions;
 use crate::report::answer::finding_list::FindingList;
@@ -14,7 +13,6 @@ use crate::spec::variant::distinct;
 
 const COMPRESSION_MAY_DECIDE: &str = "compression may change the winner";
 const MORE_NOTES: &str = "`--verbose` shows all assumptions";
-const HOW_TO_COMPRESS: &str = "to count it, give --data-compression and --compression-ratio";
 
 impl PlanAnswer<'_> {
     /// The paragraphs below the table.
@@ -70,6 +68,15 @@ impl PlanAnswer<'_> {
         }
         for planned in &self.ranked {
             let name = planned.plan.variant.to_string();
+            let topic = &planned.plan.info.spec.topic;
+            if let Some(limit) = topic.limit_of_handlers(planned.rate.rate) {
+                let clause = format!(
+                    "the handlers can take at most {} messages a second, so the backlog would \
+                     grow; share the work among more --receivers or --consumers",
+                    three_digits(limit)
+                );
+                list.add_about(Some(name.as_str()), clause);
+            }
             if let Some(table) = planned.rate.crowded_table {
                 let clause = format!(
                     "a table on S3 can take about {:.0} commits a second, not {:.0}, so messages \
@@ -230,7 +237,12 @@ impl PlanAnswer<'_> {
         paragraphs.extend(featured.finding().week_clause().as_deref().map(sentence));
         paragraphs.extend(featured.rate.saving.map(|saving| saving.to_string()));
         if self.may_compression_decide() {
-            let clause = format!("{COMPRESSION_MAY_DECIDE}; {HOW_TO_COMPRESS}");
+            let mut clause =
+                format!("{COMPRESSION_MAY_DECIDE}; to count it, give --data-compression");
+            // The records of a payload file have a ratio of their own.
+            if featured.plan.info.spec.topic.payload_file.is_none() {
+                clause += " and --compression-ratio";
+            }
             paragraphs.push(sentence(&clause));
         }
         paragraphs

@@ -27,8 +27,9 @@ impl<'a> PlannedRate<'a> {
         for plan in plans {
             for rate in &plan.rates {
                 let mut limits = objective.iter().filter(|limit| limit.applies_to(rate.rate));
-                let misses = limits
-                    .any(|limit| Reach::new(limit, rate).decision() == Some(Decision::Missed));
+                let misses = limits.any(|limit| {
+                    Reach::new(limit, plan, rate).decision() == Some(Decision::Missed)
+                });
                 let is_viable = !misses && rate.crowded_table.is_none();
                 all.push(Self {
                     plan,
