@@ -46,13 +46,10 @@ fn has_clear_grouping(whole: &str) -> bool {
         && other_groups.split(',').all(|group| group.len() == 3)
 }
 
-/// Whether the commas of a number may be meant as a list: `50,100`, but not `50,000` or `2,500`.
+/// Whether the commas of a number may be meant as a list: `50,100`, but not `50,000`.
 pub(crate) fn may_be_list(text: &str) -> bool {
     let (digits, _unit) = split_unit(text);
-    let Some((first_group, _)) = digits.split_once(',') else {
-        return false;
-    };
-    parse_number(digits).is_some() && first_group.len() != 1 && !digits.contains(",0")
+    parse_number(digits).is_some() && digits.contains(',') && !digits.contains(",0")
 }
 
 /// Splits `1,500 ms` into its digits and all that follows them.
@@ -181,14 +178,10 @@ fn to_exact_integer(value: f64) -> Option<u64> {
 /// # Errors
 /// When the text isn't a size.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    if let Some(bytes) = parse_number(text).and_then(to_exact_integer) {
-        return Ok(bytes);
-    }
-    let (digits, unit) = split_unit(text);
-    let unit = unit.trim_start();
+    let digits = text.trim().trim_end_matches(char::is_alphabetic);
+    let unit = text.trim()[digits.len()..].trim_suffix("bytes");
     // The crate gets only the unit, since it would join `64 256` and round `1.5`.
     if let Some(number) = parse_number(digits)
-        && unit.chars().all(char::is_alphabetic)
         && let Ok(unit_bytes) = parse_size::parse_size(format!("1{unit}"))
         && (unit_bytes > 1 || number.fract() == 0.0)
         && let Some(bytes) = to_exact_integer((number * unit_bytes as f64).round())
@@ -275,7 +268,7 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let quantity = text.trim().trim_suffix("/s");
+        let quantity = text.trim().trim_suffix("/s").trim_suffix("messages");
         let per_second = parse_quantity(quantity)
             .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?;
         Self::try_from(per_second)
@@ -460,7 +453,7 @@ mod tests {
             ("300B", 300),
             ("1KiB", 1024),
             ("1kB", 1000),
-            ("20,500", 20_500),
+            ("20,500 bytes", 20_500),
             ("1,200 KiB", 1_228_800),
             ("1.5KiB", 1536),
             ("2.01kB", 2010),
@@ -548,6 +541,7 @@ mod tests {
             [1000, 1001, 61_000]
         );
         assert_eq!(rate("20k/s"), rate("20000"));
+        assert_eq!(rate("13,300 messages/s"), rate("13300"));
     }
 
     #[test]

@@ -101,7 +101,8 @@ impl Topic {
     /// The most messages a second that the handlers can take, if that is less than `rate`.
     pub(crate) fn limit_of_handlers(&self, rate: Rate) -> Option<f64> {
         let subscription = self.features.subscription.as_ref()?;
-        let capacity = subscription.capacity(self.consumers) * f64::from(self.tables);
+        let capacity =
+            subscription.capacity(self.consumers, self.key_count) * f64::from(self.tables);
         (capacity < rate.per_second()).then_some(capacity)
     }
 

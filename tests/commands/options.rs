@@ -243,9 +243,33 @@ fn a_command_refuses_an_entry_that_would_change_its_result() {
                 "key-distribution = 'zipf'\nvary = ['keys=5,50']"
             ),
             ("tune --rate 70", "dry-run = true"),
+            (
+                "bench --vary consumers=1,2",
+                "vary = ['message-size=100,200']"
+            ),
+            (
+                "capacity --transport kafka --kafka-config acks=1",
+                "vary = ['kafka-config=linger.ms=1,linger.ms=9']"
+            ),
         ]
         .map(|(line, file)| with_file(line, file).failure(2))
     );
+}
+
+#[test]
+fn a_printed_file_lacks_a_list_that_a_flag_has_replaced() {
+    let file = "vary = ['message-size=100,200', 'seed=1,2']";
+
+    let plan = with_file("plan --message-size 300", file);
+
+    let has_rest = plan.exits(0).stdout.contains(r#"vary = ["seed=1,2"]"#);
+    plan.check(has_rest, "only the seeds");
+}
+
+#[test]
+fn each_varied_option_names_only_the_value_that_it_replaces() {
+    let line = "plan --vary consumers=1,2 --vary message-size=100,200";
+    assert_eq!(with_file(line, "consumers = 2").exits(0).stderr, "");
 }
 
 #[test]

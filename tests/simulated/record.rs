@@ -321,14 +321,15 @@ fn a_loss_outlasts_the_results_beside_it() {
 }
 
 #[test]
-fn the_flag_repeat_overrides_resume_in_a_file() {
+fn the_flag_repeat_keeps_resume_in_a_file() {
     let command = format!("{BENCH} --rate 20 --repeat 2");
     let first = s3mq(&command).run();
     fs::write(first.path("job.toml"), "resume = true").unwrap();
     let second = first.then(&format!("{command} --config job.toml"));
-    second
-        .exits(0)
-        .check(second.stdout.contains("moved the earlier"), "new runs");
+    second.exits(0).check(
+        second.stdout.contains("finished: 2, left: 0"),
+        "no new runs",
+    );
 }
 
 #[test]

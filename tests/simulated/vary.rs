@@ -161,9 +161,8 @@ fn a_plan_covers_all_variants() {
 }
 
 #[test]
-fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
+fn a_command_refuses_to_replace_a_varied_setting_with_its_default() {
     let axis = "message-size=1KB,10KB";
-    let clause = "varies message-size, but this command uses its default (17,";
     for command in [
         "plan --rate 40 --vary producers=1,2",
         "bench --rate 40 --vary producers=1,2",
@@ -175,11 +174,9 @@ fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
         let with_variable = s3mq(&format!("{command} --duration 2")).env("S3MQ_VARY", axis);
 
         for finished in [with_file.run(), with_variable.run()] {
-            finished.check(finished.stderr.contains(clause), "the warning");
-            finished.check(
-                finished.stdout.replace("\n  ", " ").contains(clause),
-                "the answer",
-            );
+            finished
+                .exits(2)
+                .complains(&["varies message-size", "--message-size"]);
         }
     }
 }
@@ -187,8 +184,8 @@ fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
 #[test]
 fn a_command_that_drops_a_varied_switch_names_its_value() {
     let command = "plan --rate 40 --vary producers=1,2 --config a.toml";
-    for (flag, value) in [("", false), (" --no-hedging", true)] {
-        let plan = s3mq(&format!("{command}{flag}"));
+    for value in ["false", "true"] {
+        let plan = s3mq(command).env("S3MQ_NO_HEDGING", value);
         fs::write(plan.path("a.toml"), "vary = ['no-hedging=true,false']").unwrap();
 
         let finished = plan.run();

@@ -12,7 +12,7 @@ use super::invalid;
 pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
     let records = match parse_records(file) {
         Ok(Some(records)) => records,
-        Err(error) if begins_with_lone_bracket(file) => {
+        Err(error) if is_meant_as_json(file) => {
             return Err(invalid(format!("it is invalid JSON: {error}")));
         }
         Ok(None) | Err(_) => return Ok(None),
@@ -32,11 +32,20 @@ pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(lines))
 }
 
-/// Whether the first line is only `[` or `{`. Such a file is evidently meant to be JSON.
-fn begins_with_lone_bracket(file: &[u8]) -> bool {
+/// Whether the first line is only `[` or `{`, or begins with an array of objects or with two
+/// objects. As lines, such a file would give messages of a very wrong size.
+fn is_meant_as_json(file: &[u8]) -> bool {
     let mut lines = file.trim_ascii_start().split(|byte| *byte == b'\n');
-    let first_line = lines.next().unwrap_or_default();
-    matches!(first_line.trim_ascii_end(), b"[" | b"{")
+    let first_line = lines.next().unwrap_or_default().trim_ascii_end();
+    if matches!(first_line, b"[" | b"{") || first_line.starts_with(br#"[{""#) {
+        return true;
+    }
+    let values = Deserializer::from_slice(first_line).into_iter::<&RawValue>();
+    let objects = values
+        .take(2)
+        .flatten()
+        .filter(|value| value.get().starts_with('{'));
+    objects.count() == 2
 }
 
 /// Parses the records of a JSON file. If the file is a single array, the records are its elements.
@@ -110,6 +119,13 @@ mod tests {
             let converted = as_json_lines(file.as_bytes()).unwrap().unwrap();
             assert_eq!(converted, lines.as_bytes(), "{file}");
         }
+    }
+
+    #[test]
+    fn records_without_line_breaks_are_refused_if_one_is_invalid() {
+        let error = as_json_lines(b"{}{}{\"a\":NaN}\n{}{}\n").unwrap_err();
+        assert!(error.to_string().contains("line 1 column 10"), "{error}");
+        assert!(as_json_lines(br#"[{"a":NaN}]"#).is_err());
     }
 
     #[test]

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_of_json_that_a_payload_file_may_have_gives_the_same_schema() {
+    fn arrays_and_records_of_any_layout_give_the_schema_of_their_lines() {
         let schema_of = |file: &str| propose(file.as_bytes(), PayloadFormat::Lines).unwrap().json;
         let of_lines = schema_of("{\"a\":1}\n{\"b\":\"x\"}\n");
 

@@ -10,7 +10,7 @@
 pub(super) mod commands;
 mod lacks;
 mod options;
-mod reasons;
+pub(super) mod reasons;
 mod values;
 
 use std::sync::LazyLock;

@@ -478,10 +478,8 @@ fn kafka() -> Vec<Declaration> {
             .unplanned(reasons::SENDS_NOTHING)
             .value(Address)
             .summary(SHOWING, "Kafka's brokers"),
-        profiled("kafka-topic")
-            .unplanned(reasons::SENDS_NOTHING)
-            .replaces(&[Setting::KafkaPartitions, Setting::KafkaReplicationFactor]),
-        profiled("kafka-properties").unplanned(reasons::SENDS_NOTHING),
+        profiled("kafka-topic").unplanned(reasons::SENDS_NOTHING),
+        profiled("kafka-properties").unplanned(reasons::ONLY_GIVEN_LINGER),
         profiled(Setting::KafkaConfig)
             .value(Properties)
             .prices_kafka()

@@ -17,7 +17,13 @@ pub(super) const EACH_AXIS: &str = "each varied setting must have a value or a r
 pub(super) const STORES_NOTHING: &str = "a plan stores no results";
 pub(super) const RUNS_NOTHING: &str = "a plan is about a month, however a bench would be run";
 pub(super) const SENDS_NOTHING: &str = "a plan contacts no store and no cluster";
+pub(super) const WITHIN_CONSUMER: &str = "what happens within a consumer takes no request";
+
 pub(super) const NO_FAULTS: &str = "a plan assumes that no request is slow or fails";
 pub(super) const HANDLED_ONCE: &str = "a plan assumes that every message is handled once";
-pub(super) const WITHIN_CONSUMER: &str = "what happens within a consumer takes no request";
 pub(super) const OWN_PRICES: &str = "a plan takes its prices from --prices, in whichever region";
+pub(super) const ONLY_GIVEN_LINGER: &str = "a plan takes linger.ms only from --kafka-config";
+
+/// The reasons that are limits of a plan: the real bill may depend on such an option.
+pub(crate) const LIMITS_OF_A_PLAN: [&str; 4] =
+    [NO_FAULTS, HANDLED_ONCE, OWN_PRICES, ONLY_GIVEN_LINGER];

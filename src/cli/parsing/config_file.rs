@@ -15,6 +15,7 @@ use super::options::{
     option_named, overrides,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
+use super::vary::{VARY, split_axis};
 use super::{mistakes, secrets};
 use crate::base::exit::Failure;
 use crate::base::input;
@@ -394,7 +395,9 @@ pub(super) fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>,
                 "the item \"{item}\" of `{name}` counts as several items; write it without a comma"
             ));
         }
-        let separator = list_separator(option).ok_or("takes one value, not a list")?;
+        let separator = list_separator(option).ok_or_else(|| {
+            format!("takes one value in this command, not a list; choose one with --{name}")
+        })?;
         texts = vec![texts.join(separator)];
     }
 
@@ -461,8 +464,12 @@ pub(super) fn printed(given: &GivenOptions) -> Option<String> {
     };
 
     let mut text = String::new();
-    for OptionValues { option, values } in option_values(matches, command) {
+    for OptionValues { option, mut values } in option_values(matches, command) {
         let key = option.get_long().unwrap_or_default();
+        if key == VARY {
+            // A list that a flag has replaced would take that flag's place in the printed file.
+            values.retain(|axis| is_in_force(axis, given));
+        }
         if !has_properties(option) && given.varies(key) {
             continue;
         }
@@ -480,6 +487,13 @@ pub(super) fn printed(given: &GivenOptions) -> Option<String> {
         text += &format!("{comment}{key} = {value}\n");
     }
     Some(text)
+}
+
+fn is_in_force(axis: &str, given: &GivenOptions) -> bool {
+    let option = split_axis(axis).and_then(|(name, _)| option_named(&given.command, name));
+    option
+        .and_then(Arg::get_long)
+        .is_some_and(|name| given.varies(name))
 }
 
 /// An option's value as TOML. It becomes an integer only if TOML prints that as exactly this text.

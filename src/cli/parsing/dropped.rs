@@ -1,21 +1,24 @@
 //! Finds the settings that a command doesn't use. It says so where a reader might believe that they
 //! held, and refuses those that would have changed its result.
 
+use std::collections::BTreeMap;
+
 use clap::Arg;
 
-use super::config_file::{FileOptions, list_text};
+use super::config_file::{FileOptions, list_text, property_key};
 use super::definition::variable_of;
 use super::given_options::{GivenOptions, OptionOrigin};
-use super::options::{is_given, is_switch, option_named, overrides, setting_of};
+use super::options::{has_properties, is_given, is_switch, option_named, overrides, setting_of};
 use super::transports::TransportChoice;
 use super::vary::{SharedAxis, shared_axes, split_axis, varied_list};
 use crate::base::amounts::listed;
 use crate::base::exit::Failure;
 use crate::cli::declarations::commands::RUNS;
+use crate::cli::declarations::reasons::LIMITS_OF_A_PLAN;
 use crate::cli::declarations::{self, declaration_of, declared};
 use crate::cli::storage::variable;
 use crate::spec::setting::Setting;
-use crate::spec::variant::{VariedOption, distinct};
+use crate::spec::variant::VariedOption;
 
 /// A clause for each dropped setting of the `--config` file or of a variable.
 pub(super) fn dropped_settings(
@@ -49,23 +52,25 @@ pub(super) fn dropped_settings(
     Ok(clauses)
 }
 
-/// A clause for each reason why typed flags have no effect on a plan. A plan takes them anyway, so
-/// that it can be asked with the command line of a bench.
-pub(crate) fn unplanned_flags(given: &GivenOptions) -> Vec<String> {
-    let mut clauses = Vec::new();
-    let mut typed = given.values();
-    typed.retain(|own| given.origin(own.name()) == OptionOrigin::Flag);
-    for reason in distinct(
-        typed
-            .iter()
-            .filter_map(|own| declared(own.name()).unplanned),
-    ) {
-        let mut flags = Vec::new();
-        for own in &typed {
-            if declared(own.name()).unplanned == Some(reason) {
-                flags.push(format!("--{}", own.name()));
-            }
+/// A clause for each reason why options have no effect on a plan. A plan takes them anyway, so that
+/// it can be asked with the options of a bench. Those of a file or a variable are named only if the
+/// real bill may depend on them.
+pub(crate) fn unplanned_options(given: &GivenOptions) -> Vec<String> {
+    let mut flags_by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for own in given.values() {
+        let name = own.name();
+        if let Some(reason) = declared(name).unplanned
+            && (given.origin(name) == OptionOrigin::Flag || LIMITS_OF_A_PLAN.contains(&reason))
+        {
+            flags_by_reason
+                .entry(reason)
+                .or_default()
+                .push(format!("--{name}"));
         }
+    }
+
+    let mut clauses = Vec::new();
+    for (reason, flags) in flags_by_reason {
         let has = if flags.len() == 1 { "has" } else { "have" };
         clauses.push(format!(
             "{} {has} no effect, since {reason}",
@@ -98,10 +103,14 @@ fn dropped_axis(axis: &SharedAxis, given: &GivenOptions) -> Result<Option<String
         format!("this command uses other values: {used}")
     } else if TransportChoice::new(given).skips(declaration_of(option)) {
         "this command's transport has no such option".to_owned()
-    } else if let Some(used) = given_value(option, given) {
+    } else if let Some(used) = given_value(option, list, given) {
         format!("this command uses {used}")
     } else if let Some(skip) = declaration_of(option).skip_of(command, list) {
         skip.reason.to_owned()
+    } else if declaration_of(option).can_vary_in(command) {
+        return Err(Failure::usage(format!(
+            "{varies}, but --vary replaces that list; vary {setting} there too, or give --{setting}"
+        )));
     } else {
         return Err(Failure::usage(format!(
             "{varies}, but `s3mq {command}` takes only one value; choose it with --{setting}"
@@ -125,9 +134,15 @@ fn values_of(setting: Setting, list: &str) -> Vec<VariedOption> {
 }
 
 /// The value that the user has given to the option, or to another one that takes its place.
-fn given_value(option: &Arg, given: &GivenOptions) -> Option<String> {
+fn given_value(option: &Arg, list: &str, given: &GivenOptions) -> Option<String> {
     let mut options = given.values().into_iter();
-    let used = options.find(|other| overrides(other.option, option))?;
+    let mut used = options.find(|other| overrides(other.option, option))?;
+    if has_properties(option) {
+        // Each property is a setting of its own.
+        used.values
+            .retain(|property| property_key(property) == property_key(list));
+        used.values.first()?;
+    }
     if is_switch(used.option) {
         return Some(format!("the value {}", used.values.concat()));
     }

@@ -186,14 +186,13 @@ impl Variation {
                     "--{name} is given too; leave it out, or don't vary it"
                 ));
             }
-            for other in command.get_arguments() {
-                if overrides(option, other)
-                    && given.origin(other.get_long().unwrap_or_default()) <= given.origin(VARY)
-                {
-                    self.overridden.push(other.clone());
-                }
-            }
-            displaced.retain(|other| self.overridden.contains(other.option));
+            let is_replaced = |other: &Arg| {
+                let origin = given.origin(other.get_long().unwrap_or_default());
+                overrides(option, other) && origin <= given.origin(VARY)
+            };
+            let replaced = command.get_arguments().filter(|other| is_replaced(other));
+            self.overridden.extend(replaced.cloned());
+            displaced.retain(|other| is_replaced(other.option));
             for other in displaced {
                 self.note_displaced(&other, setting, list, given);
             }

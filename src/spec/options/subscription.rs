@@ -214,10 +214,15 @@ impl SubscriptionArgs {
 
     /// The most messages a second that the handlers of one table can take. It is infinite if they
     /// do no work.
-    pub(crate) fn capacity(&self, consumers: u16) -> f64 {
+    pub(crate) fn capacity(&self, consumers: u16, keys: Option<u32>) -> f64 {
         let mut handlers = f64::from(self.receivers);
         if self.subscription_type.has_members() {
             handlers *= f64::from(consumers);
+        }
+        if self.subscription_type == SubscriptionType::KeyShared
+            && let Some(keys) = keys
+        {
+            handlers = handlers.min(keys.into());
         }
         handlers * 1e6 / self.work_time_us.mean_us
     }

@@ -54,8 +54,9 @@ impl RecordKeys {
         Ok(())
     }
 
-    pub(super) fn has_any(&self) -> bool {
-        self.hashes.iter().any(Option::is_some)
+    /// How many records have no key.
+    pub(super) fn absent(&self) -> usize {
+        self.hashes.iter().filter(|hash| hash.is_none()).count()
     }
 
     /// The key of the schedule's message `number`. After the last record, the first comes again.

@@ -88,7 +88,7 @@ impl Records {
             return Err(input::invalid("it is empty"));
         }
         if let Some(field) = key_field
-            && !keys.has_any()
+            && keys.absent() == starts.len() - 1
         {
             return Err(input::invalid(format!(
                 "no record has a value in the field `{field}`; give --key another field"
@@ -128,13 +128,26 @@ impl Records {
         self.starts.len() - 1
     }
 
-    /// Warns of a file whose messages may not have been told apart.
+    /// Warns of a file that was probably meant to give other messages or keys.
     pub(crate) fn warning(&self) -> Option<String> {
-        let bytes = grouped(self.content.len() as u64);
-        (self.count() == 1).then(|| {
+        if self.count() == 1 {
+            return Some(format!(
+                "--payload-file has only one message, of {} bytes; if it should have several, put \
+                 each on a line of its own",
+                grouped(self.content.len() as u64)
+            ));
+        }
+        if self.message_at(0).starts_with(br#"[{""#) {
+            let warning = "--payload-file has a JSON array on each line, and each whole array is one \
+                           message; to send the elements, join the arrays with `jq -c '.[]'`";
+            return Some(warning.to_owned());
+        }
+        let absent = self.keys.as_ref()?.absent();
+        (2 * absent > self.count()).then(|| {
             format!(
-                "--payload-file has only one message, of {bytes} bytes; if it should have \
-                 several, put each on a line of its own"
+                "{} of the {} records of --payload-file have no key; check the field of --key",
+                grouped(absent as u64),
+                grouped(self.count() as u64)
             )
         })
     }
@@ -268,6 +281,15 @@ mod tests {
         assert!(rows.warning().unwrap().contains("one message, of 3 bytes"));
         assert_eq!(lines.count(), 2);
         assert_eq!(lines.warning(), None);
+    }
+
+    #[test]
+    fn a_file_that_mostly_lacks_its_keys_gets_a_warning() {
+        let lines = "{\"k\":1}\n{\"K\":1}\n{\"K\":2}\n";
+
+        let records = Records::parse(lines.into(), PayloadFormat::Lines, Some("k")).unwrap();
+
+        assert!(records.warning().unwrap().starts_with("2 of the 3 records"));
     }
 
     #[test]

@@ -50,8 +50,9 @@ impl FromStr for CommitIntervals {
 
 /// Parses one interval or several. Returns at least one interval, each once, shortest first.
 fn parse(text: &str) -> Result<Vec<CommitInterval>, String> {
-    // A comma separates intervals, unless it clearly groups the digits of one, as in `1,500`.
-    if !text.contains(',') || (parse_number(text).is_some() && !may_be_list(text)) {
+    // A comma separates intervals, unless it groups the digits of one: `1,500`, but not `100,200`.
+    let is_grouped = !may_be_list(text) || text.trim().find(',') == Some(1);
+    if !text.contains(',') || (parse_number(text).is_some() && is_grouped) {
         return Ok(vec![text.parse()?]);
     }
     let intervals: Vec<_> = text.split(',').map(parse_item).collect::<Result<_, _>>()?;

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::Args;
 use super::setup::Setup;
 use crate::base::exit::{Exit, Failure};
-use crate::cli::parsing::dropped::unplanned_flags;
+use crate::cli::parsing::dropped::unplanned_options;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::console::terminal::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
@@ -74,7 +74,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     setup.warn_of_repeated_records();
     warn_of_kafkas_codec(&setup);
     if !args.dry_run {
-        for clause in unplanned_flags(given) {
+        for clause in unplanned_options(given) {
             eprint_warning(&clause);
         }
     }

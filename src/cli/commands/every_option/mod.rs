@@ -30,7 +30,8 @@ fn parse(command: &str, flags: &[String]) -> Option<(Command, GivenOptions)> {
 /// What a command would do, as far as that is known before it sends a request.
 #[derive(Default, PartialEq)]
 struct Effect {
-    /// All that a plan prints, or all that a run hands to its store, its cluster and its output.
+    /// All that a plan prints. For a run, this is only its parsed options and its rates, so it shows no
+    /// more than that an option reaches the command.
     whole: String,
     /// The settings that each variant would store.
     stored: Vec<BTreeMap<String, String>>,
@@ -238,6 +239,16 @@ fn each_entry_of_a_file_holds_beside_each_flag_or_is_refused() {
             }
         }
         assert!(pairs.faults.is_empty(), "{:#?}", pairs.faults);
+    }
+}
+
+#[test]
+fn an_option_without_effect_on_a_plan_removes_no_other() {
+    for declaration in crate::cli::declarations::all() {
+        for name in &declaration.replaces {
+            let is_harmless = declaration.unplanned.is_none() || declared(name).unplanned.is_some();
+            assert!(is_harmless, "--{} replaces --{name}", declaration.name);
+        }
     }
 }
 

@@ -30,7 +30,9 @@ impl<'a> PlannedRate<'a> {
                 let misses = limits.any(|limit| {
                     Reach::new(limit, plan, rate).decision() == Some(Decision::Missed)
                 });
-                let is_viable = !misses && rate.crowded_table.is_none();
+                let is_viable = !misses
+                    && rate.crowded_table.is_none()
+                    && plan.info.spec.topic.limit_of_handlers(rate.rate).is_none();
                 all.push(Self {
                     plan,
                     rate,
