@@ -180,7 +180,8 @@ impl Message {
     /// Refuses the message. It is delivered again after `delay` or the subscription's `nack_delay`,
     /// or to the next consumer.
     ///
-    /// Later messages of its key wait for it, except with "shared".
+    /// Later messages of its key wait for it, except with "shared". With "exclusive" and
+    /// "failover", the messages without a key count as one key.
     #[pyo3(signature = (delay = None))]
     fn nack(&self, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
         nack(self.message.get()?.receipt(), delay)

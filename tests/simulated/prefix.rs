@@ -58,7 +58,15 @@ async fn messages_that_are_sent_to_the_table_of_a_running_bench_stay() {
 
     snapshot!([bench.finish().await.errors()]);
     let mut subscription = table.subscription("s").open().await.unwrap();
-    let found = async { while subscription.receive().await.unwrap().data() != b"order" {} };
+    let found = async {
+        loop {
+            let message = subscription.receive().await.unwrap();
+            if message.data() == b"order" {
+                return;
+            }
+            message.ack();
+        }
+    };
     tokio::time::timeout(Duration::from_secs(5), found)
         .await
         .expect("the message is gone");

@@ -75,7 +75,9 @@ pub(crate) struct SubscriptionArgs {
     #[arg(long, setting = Setting::AckTimeoutSeconds, value_parser = parse_seconds_or_none)]
     ack_timeout_seconds: f64,
 
-    /// Fraction of messages that handlers reject (nack): 0.01 is one in a hundred
+    /// Fraction of messages that handlers reject (nack): 0.01 is one in a hundred. Each pauses its
+    /// key for --nack-delay-ms. With exclusive and failover, messages without a key count as one
+    /// key, so use shared for jobs
     #[arg(long, setting = Setting::NackRate, value_name = "SHARE", value_parser = parse_share)]
     nack_rate: f64,
 

@@ -211,7 +211,8 @@ impl Message {
     }
 
     /// Refuses the message. It is delivered again after the subscription's `nack_delay`, or to the
-    /// next consumer. Later messages of its key wait for it, except with `Shared`.
+    /// next consumer. Later messages of its key wait for it, except with `Shared`. With `Exclusive`
+    /// and `Failover`, the messages without a key count as one key.
     ///
     /// ```no_run
     /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {

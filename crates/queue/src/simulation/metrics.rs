@@ -39,9 +39,11 @@ fn a_subscription_counts_without_a_request() {
             .unwrap();
 
         let first = expect(&mut handler, "first").await;
-        expect(&mut handler, "second").await.nack();
-        expect(&mut handler, "third").await.bury("bad");
+        let second = expect(&mut handler, "second").await;
+        let third = expect(&mut handler, "third").await;
         expect(&mut handler, "fourth").await.ack();
+        second.nack();
+        third.bury("bad");
         sleep(7 * SECOND).await;
 
         let requests = bucket.lock().requests.len();
@@ -66,9 +68,8 @@ fn a_subscription_counts_without_a_request() {
             sleep(10 * SECOND).map(|()| control.metrics())
         );
         assert_eq!(idle.permits, 5);
-        assert_eq!(idle.waiting_for, Some(WaitReason::Data));
-        assert_eq!(idle.lag, Duration::ZERO);
-        assert_eq!(seconds(&idle, WaitReason::Data), 10.0);
+        assert_eq!(idle.waiting_for, Some(WaitReason::Keys));
+        assert_eq!(seconds(&idle, WaitReason::Keys), 10.0);
         assert_eq!(seconds(&idle, WaitReason::Permits), 7.0);
         assert_eq!(idle.oldest_unacknowledged.unwrap().as_secs(), 17);
 

@@ -144,7 +144,8 @@ async fn only_unanswered_messages_hold_a_window() {
     }
 
     let hour = Duration::from_secs(3_600);
-    for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
+    // In the other types, a refused message would hold back all later ones without a key.
+    for kind in [SubscriptionType::Shared, SubscriptionType::KeyShared] {
         for (name, ack_timeout, expected) in [
             ("timed", Duration::from_secs(1), FILES),
             ("patient", hour, 3),

@@ -75,7 +75,7 @@ fn a_rotten_file_is_reported_and_never_compacted() {
 #[test]
 fn refused_messages_hold_no_others_back() {
     each(async |world| {
-        world.has_dead_letters = world.subscription_type == KeyShared;
+        world.has_dead_letters = world.subscription_type != Shared;
         world.produce_batches(Frozen::No, 30, SECOND / 100).await;
         world.consume().await;
         sleep(20 * SECOND).await;
@@ -90,8 +90,8 @@ fn refused_messages_hold_no_others_back() {
 #[test]
 fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
     each(async |world| {
-        // With keys, the failing messages would rightly hold the new ones back.
-        if world.subscription_type == KeyShared {
+        // In any other type, the failing messages would rightly hold the new ones back.
+        if world.subscription_type != Shared {
             return;
         }
         world.produce_batches(Frozen::No, 20, SECOND / 100).await;

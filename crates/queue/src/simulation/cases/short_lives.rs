@@ -108,8 +108,8 @@ fn a_worker_that_waits_as_the_manual_advises_gets_past_a_damaged_file() {
 #[test]
 fn a_worker_gets_past_a_damaged_file_while_refused_messages_keep_coming_back() {
     each(async |world| {
-        // With `key_shared`, a refused message would hold back the later messages of its key.
-        if world.subscription_type == KeyShared {
+        // In any other type, a refused message would hold back the later messages of its key.
+        if world.subscription_type != Shared {
             return;
         }
         world.has_dead_letters = false;

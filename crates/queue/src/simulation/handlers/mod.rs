@@ -77,11 +77,38 @@ async fn dead_letters(queue: &Queue) -> Vec<(String, DeadLetter)> {
 }
 
 #[test]
+fn messages_without_a_key_wait_for_each_other_where_the_order_of_the_queue_is_promised() {
+    for (subscription_type, order) in [
+        (Exclusive, ["ann.1", "ordered", "paid", "shipped"]),
+        (
+            SubscriptionType::Failover,
+            ["ann.1", "ordered", "paid", "shipped"],
+        ),
+        (KeyShared, ["paid", "ann.1", "shipped", "ordered"]),
+        (
+            SubscriptionType::Shared,
+            ["paid", "ann.1", "shipped", "ordered"],
+        ),
+    ] {
+        with_queue(0, async |queue, _| {
+            send(&queue, &["ordered", "paid", "ann.1", "shipped"]).await;
+            let builder = subscription(&queue, subscription_type);
+            let mut handler = builder.open().await.unwrap();
+
+            expect(&mut handler, "ordered").await.nack();
+
+            for text in order {
+                expect(&mut handler, text).await.ack();
+            }
+        });
+    }
+}
+
+#[test]
 fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
     for subscription_type in [Exclusive, KeyShared] {
         with_queue(0, async |queue, _| {
-            let messages = ["ann.1", "ann.2", "bob.1", "keyless", "also keyless"];
-            send(&queue, &messages).await;
+            send(&queue, &["ann.1", "ann.2", "bob.1", "keyless"]).await;
             let builder = subscription(&queue, subscription_type)
                 .max_backoff(5 * SECOND)
                 .max_redeliveries(5);
@@ -91,7 +118,6 @@ fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
             expect(&mut handler, "bob.1").await.ack();
             let keyless = expect(&mut handler, "keyless").await;
             keyless.nack_after(500 * SECOND);
-            expect(&mut handler, "also keyless").await.ack();
 
             let mut waits = Vec::new();
             for _ in 0..5 {

@@ -1,6 +1,7 @@
 //! Keeps the order of a key after one of its messages has failed. The key is *held*: its later
 //! messages are *parked* until the refused message is acknowledged, and are then *released*.
-//! Messages with other keys, or without a key, go on.
+//! Messages with other keys go on. In a subscription that promises the queue's order, the messages
+//! without a key count as one key.
 //!
 //! None of this state is saved. The next consumer reads the unacknowledged messages in table order,
 //! and holds the keys of those that still back off.
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use twox_hash::XxHash64;
 
 use crate::consume::position::Position;
+use crate::subscription::SubscriptionType;
 use crate::subscription::cursor::Offset;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
@@ -21,6 +23,8 @@ type ParkedId = (Offset, u64);
 /// The keys that are held, and the messages that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct KeyOrder {
+    /// The hash that stands for all messages without a key; `None` if those never wait.
+    shared_key: Option<u64>,
     /// The messages that hold a key, by offset. Each has its slot and the hash of its key.
     refused: BTreeMap<Offset, (Slot, u64)>,
     keys: HashMap<u64, HeldKey>,
@@ -63,16 +67,27 @@ pub(in crate::subscription) enum QueueKind {
     Dispatched,
 }
 
-/// The offset of each message, and the hash of its key if it has one.
-fn keyed(messages: &Messages) -> impl Iterator<Item = (Offset, Option<u64>)> {
-    let hashes = messages
-        .part()
-        .keys()
-        .map(|key| Some(XxHash64::oneshot(0, key?.as_bytes())));
-    messages.positions().map(Position::offset).zip(hashes)
-}
-
 impl KeyOrder {
+    pub(super) fn new(subscription_type: SubscriptionType) -> Self {
+        Self {
+            shared_key: (!subscription_type.has_members()).then_some(0),
+            ..Self::default()
+        }
+    }
+
+    /// The offset of each message, and the hash of its key if it counts as having one.
+    fn keyed<'a>(
+        &self,
+        messages: &'a Messages,
+    ) -> impl Iterator<Item = (Offset, Option<u64>)> + use<'a> {
+        let shared_key = self.shared_key;
+        let hashes = messages.part().keys().map(move |key| match key {
+            Some(key) => Some(XxHash64::oneshot(0, key.as_bytes())),
+            None => shared_key,
+        });
+        messages.positions().map(Position::offset).zip(hashes)
+    }
+
     /// Whether no message has to wait for an earlier one.
     pub(super) fn is_idle(&self) -> bool {
         self.refused.is_empty() && self.released.is_empty()
@@ -84,7 +99,7 @@ impl KeyOrder {
 
     /// Holds back later messages with this run's keys, until the run is acknowledged.
     pub(super) fn hold(&mut self, run: &Messages) {
-        for (offset, key) in keyed(run) {
+        for (offset, key) in self.keyed(run) {
             if let Some(key) = key {
                 self.refused.insert(offset, (run.slot(), key));
                 self.keys.entry(key).or_default().refused.insert(offset);
@@ -160,7 +175,7 @@ impl KeyOrder {
             _ => Offset::MAX,
         };
         let mut reopened = HashSet::new();
-        let mut turns = keyed(messages).map(|(offset, key)| {
+        let mut turns = self.keyed(messages).map(|(offset, key)| {
             if offset > first_released {
                 return DeliveryTurn::AfterReleased;
             }
@@ -205,7 +220,7 @@ impl KeyOrder {
         self.waiting += messages.len() as u64;
         let id = (first.offset(), self.serial);
         if turn == DeliveryTurn::AfterRefused {
-            for key in keyed(&messages).filter_map(|(_, key)| key) {
+            for key in self.keyed(&messages).filter_map(|(_, key)| key) {
                 if let Some(held) = self.keys.get_mut(&key) {
                     held.parked.insert(id);
                 }

@@ -45,7 +45,8 @@ impl StuckMessage {
         let Self { position, failures } = self;
         tracing::warn!(
             "subscription {subscription}: the message {position} has failed {failures} times, and \
-             later messages with its key wait for it; set max_redeliveries to make it a dead letter"
+             later messages with its key wait for it, or all without a key if it has none; set \
+             max_redeliveries to make it a dead letter, or use the type shared for jobs"
         );
     }
 }

@@ -49,6 +49,7 @@ fn with_all_slots() -> DeliverySchedule {
 
 fn with_ack_timeout(ack_timeout: Option<Duration>) -> DeliverySchedule {
     let options = SubscriptionOptions {
+        subscription_type: SubscriptionType::KeyShared,
         ack_timeout,
         nack_delay: Duration::ZERO,
         ..Default::default()
@@ -464,8 +465,10 @@ fn follow_the_model(case: u64) {
                 DeliveryStep::WaitForHandlers => {
                     assert!(!held.is_empty(), "case {case}: it waits for nobody")
                 }
+                // With `exclusive`, a retry that a handler holds keeps the later messages waiting.
                 step => assert!(
-                    model.iter().all(|one| one.is_done || one.is_held),
+                    model.iter().all(|one| one.is_done || one.is_held)
+                        || (schedule.has_held_messages() && !held.is_empty()),
                     "case {case}: {step:?}"
                 ),
             }

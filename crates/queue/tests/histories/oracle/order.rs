@@ -105,7 +105,7 @@ pub(super) fn failures(oracle: &Oracle<'_>) -> Checked {
         let Some(failed_at) = oracle.failure_of(refused) else {
             continue;
         };
-        let holds_key = message.key.is_some() && !oracle.is_last_attempt(refused);
+        let holds_key = oracle.counts_as_keyed(message) && !oracle.is_last_attempt(refused);
         if !holds_key || !oracle.is_tracked(message) || message.may_be_lost() {
             continue;
         }

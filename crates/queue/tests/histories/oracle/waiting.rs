@@ -168,11 +168,20 @@ impl Oracle<'_> {
         if self.is_busy(message, since) {
             return true;
         }
-        if message.key.is_none() || self.history.subscription_type == SubscriptionType::Shared {
+        if !self.counts_as_keyed(message) {
             return false;
         }
         let mut others = self.record.messages.values();
         others.any(|other| other.key == message.key && self.holds_key(other, since))
+    }
+
+    /// Whether the message waits for a failed one with the same key, or like it without a key.
+    pub(super) fn counts_as_keyed(&self, message: &Message) -> bool {
+        match self.history.subscription_type {
+            SubscriptionType::Shared => false,
+            SubscriptionType::KeyShared => message.key.is_some(),
+            _ => true,
+        }
     }
 
     fn holds_key(&self, message: &Message, since: Moment) -> bool {

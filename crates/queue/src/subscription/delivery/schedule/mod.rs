@@ -138,7 +138,7 @@ impl DeliverySchedule {
             due_times: DueTimes::new(store_now_ms),
             inherited_backoffs: InheritedBackoffs::default(),
             turns: RedeliveryPriority::default(),
-            key_order: KeyOrder::default(),
+            key_order: KeyOrder::new(options.subscription_type),
             has_held_keys: false,
             stuck: StuckMessages::default(),
             copies: CopyBudget::new(options.consumer.max_inflight_bytes),
