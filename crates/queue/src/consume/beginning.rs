@@ -9,7 +9,8 @@ use super::position::Position;
 use crate::error::{CoreError, ErrorKind};
 use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
-use crate::table::access::Access;
+use crate::subscription_spec::SubscriptionType;
+use crate::table::access::{Access, is_created_by_s3mq};
 use crate::table::commit::{TIP_MAY_BE_STALE, skip_if_late};
 use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::{KnownTable, OpenedTable, open};
@@ -46,6 +47,55 @@ pub(super) struct StartingPoint {
     /// The versions that were already cleaned from the log, if the consumer replays the log from
     /// its earliest version.
     pub missing_history: Option<RangeInclusive<u64>>,
+    /// Set if a consumer that wants everything gets some messages of a queue out of order.
+    pub rewritten: Option<RewrittenFile>,
+}
+
+/// A data file of a queue that another client has rewritten.
+#[derive(Clone, Debug)]
+pub(crate) struct RewrittenFile(String);
+
+impl RewrittenFile {
+    /// The file that a consumer with these options would read out of order, if there is one.
+    pub(crate) async fn find(
+        lake: &Lake,
+        table: &mut KnownTable,
+        options: &ConsumerOptions,
+    ) -> Result<Option<Self>, CoreError> {
+        let opened = &table.opened;
+        if options.start != Start::Earliest || !is_created_by_s3mq(&opened.metadata) {
+            return Ok(None);
+        }
+        let reading =
+            LogHistory::unless_replayable(&table.cached_lake, table.oldest, opened, options);
+        let Some(history) = reading.await? else {
+            table.is_replayable = true;
+            return Ok(None);
+        };
+        let files = timed_live_files(lake, opened.version).await?;
+        Ok(history.first_rewritten(&files).map(Self))
+    }
+
+    /// Fails if a subscription of this type promises an order.
+    pub(crate) fn check(&self, lake: &Lake, kind: SubscriptionType) -> Result<(), CoreError> {
+        if kind == SubscriptionType::Shared {
+            return Ok(());
+        }
+        let reason = format!(
+            "another client has rewritten its file {}, so the order of its messages is lost; start \
+             at `snapshot` to get all messages in any order, or at `latest` to get only new ones",
+            self.0
+        );
+        Err(Access::Read.refused(lake, reason))
+    }
+
+    pub(crate) fn warn(&self, lake: &Lake) {
+        tracing::warn!(
+            "{}: another client has rewritten the file {}, so its messages may come out of order",
+            lake.describe(),
+            self.0
+        );
+    }
 }
 
 impl StartingPoint {
@@ -100,7 +150,9 @@ impl StartingPoint {
             first: Position::default(),
             snapshot: None,
             missing_history: None,
+            rewritten: None,
         };
+        let is_replayable = known.as_ref().is_some_and(|known| known.is_replayable);
         if let Some(known) = known {
             beginning.cached_lake = known.cached_lake;
             beginning.opened = Some(known.opened);
@@ -127,8 +179,15 @@ impl StartingPoint {
 
         let first_version = beginning.first_version(lake, options, oldest).await?;
         beginning.first = Position::of_version(first_version);
-        if let Some((version, history)) = beginning.choose_snapshot(options, oldest).await? {
+        let is_from_earliest = options.start == Start::Earliest;
+        if !(is_from_earliest && is_replayable)
+            && let Some((version, history)) = beginning.choose_snapshot(options, oldest).await?
+        {
             let files = timed_live_files(lake, version).await?;
+            let opened = beginning.opened.as_ref();
+            if is_from_earliest && opened.is_some_and(|table| is_created_by_s3mq(&table.metadata)) {
+                beginning.rewritten = history.first_rewritten(&files).map(RewrittenFile);
+            }
             let order = options
                 .resumed_order
                 .unwrap_or_else(|| Order::for_new(&files));
@@ -137,7 +196,7 @@ impl StartingPoint {
                 files: order.sort(files),
                 ends: history.ends,
             });
-        } else if options.start == Start::Earliest && oldest > 0 {
+        } else if is_from_earliest && oldest > 0 {
             beginning.missing_history = Some(0..=oldest - 1);
         }
         Ok(beginning)

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::beginning::StartingPoint;
+use super::beginning::{RewrittenFile, StartingPoint};
 use super::fetch::FetchedPart;
 use super::follower::{FetchTask, FileSelection, LogEvent, LogFollower, PendingEvent};
 use super::inflight::{InFlightLimits, ReadAhead};
@@ -45,6 +45,7 @@ pub(crate) struct Consumer {
     /// The latest version when the table was opened; `None` if the table didn't exist yet.
     latest: Option<u64>,
     missing_history: Option<RangeInclusive<u64>>,
+    rewritten: Option<RewrittenFile>,
     cold_open: Option<Duration>,
     /// Whether the next data file waits for room within the in-flight limits.
     is_full: Arc<AtomicBool>,
@@ -104,6 +105,7 @@ impl Consumer {
             first,
             snapshot,
             missing_history,
+            rewritten,
         } = beginning;
         let latest = opened.as_ref().map(|opened| opened.version);
         let cold_open = opened.as_ref().map(|opened| opened.took);
@@ -157,6 +159,7 @@ impl Consumer {
             first,
             latest,
             missing_history,
+            rewritten,
             cold_open,
             is_full,
             read_ahead,
@@ -228,6 +231,11 @@ impl Consumer {
     /// Versions that the log no longer has, if `Start::Earliest` was requested.
     pub(crate) fn missing_history(&self) -> Option<RangeInclusive<u64>> {
         self.missing_history.clone()
+    }
+
+    /// A file of the first snapshot whose messages may come out of order.
+    pub(crate) fn rewritten(&self) -> Option<&RewrittenFile> {
+        self.rewritten.as_ref()
     }
 
     /// Returns the next item in the order of the log; waits until there is one. Cancel safe.

@@ -20,7 +20,8 @@ use crate::log::entry::EndOfStream;
 use crate::log::lake::Lake;
 use crate::table::access::is_created_by_s3mq;
 use crate::table::deletions::last_deletion;
-use crate::table::live_files::{Survey, survey, timed_live_files};
+use crate::table::key_forms::is_data_file;
+use crate::table::live_files::{Survey, TimedFile, survey, timed_live_files};
 use crate::table::open::OpenedTable;
 
 const HEADS_AT_ONCE: usize = 32;
@@ -39,6 +40,8 @@ pub(super) struct LogHistory {
     pub is_cut: bool,
     /// Files that the entries add and don't remove.
     added: HashSet<String>,
+    /// Files that another client has added without removing any, so that they hold only new rows.
+    appended: HashSet<String>,
     /// Files that a replay would fetch and VACUUM may have deleted.
     removed: Vec<String>,
     has_deletion_vectors: bool,
@@ -73,6 +76,10 @@ impl LogHistory {
                     }
                 }
             }
+            if entry.commit_id.is_none() && entry.removes.is_empty() {
+                let paths = entry.adds.iter().map(|add| add.path.clone());
+                history.appended.extend(paths);
+            }
             history.has_rewritten_older |= entry.is_restore;
             history.has_removed_rows |= entry.removes_rows;
             history.has_deletion_vectors |= entry.has_deletion_vectors;
@@ -81,6 +88,16 @@ impl LogHistory {
                 .extend(entry.adds.into_iter().map(|add| add.path));
         }
         Ok(history)
+    }
+
+    /// The first of a queue's `files` that another client has rewritten, or may have rewritten in a
+    /// version that is gone. Nobody can know where its rows belong.
+    pub(super) fn first_rewritten(&self, files: &[TimedFile]) -> Option<String> {
+        let mut adds = files.iter().map(|file| &file.add);
+        let rewritten = adds.find(|add| {
+            !is_data_file(&add.path) && add.origin.is_none() && !self.appended.contains(&add.path)
+        })?;
+        Some(rewritten.path.clone())
     }
 
     /// Returns `None` if a replay of the log from `oldest` delivers the right rows of the table.

@@ -163,6 +163,9 @@ impl Queue {
         options: ConsumerOptions,
     ) -> Result<QueueConsumer, Error> {
         let consumer = Consumer::open(&lake, options).await?;
+        if let Some(file) = consumer.rewritten() {
+            file.warn(&lake);
+        }
         let table = lake.describe();
         let progress = Mutex::new(ConsumerProgress::new());
         let control = ConsumerControl(Arc::new(Counters {

@@ -141,7 +141,7 @@ impl StoredSubscription {
     }
 
     /// The saved state, if it has a position.
-    fn begun_state(&self) -> Option<&SubscriptionState> {
+    pub(super) fn begun_state(&self) -> Option<&SubscriptionState> {
         self.state().filter(|state| !state.slots.is_empty())
     }
 }

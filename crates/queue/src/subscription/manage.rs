@@ -87,6 +87,7 @@ async fn seek(
     let opened = Consumer::open(lake, options).await?;
     let next = opened.latest().map_or(0, |latest| latest + 1);
     let first = wanted.unwrap_or(opened.first_position());
+    let rewritten = opened.rewritten().cloned();
     drop(opened);
 
     let version = first.version;
@@ -115,6 +116,9 @@ async fn seek(
 
     reset_damaged_members(lake, name).await?;
     let before = read(lake, name).await?.state;
+    if let Some(file) = rewritten {
+        file.check(lake, before.subscription_type)?;
+    }
     let generation = before.next_generation();
     let mut state = SubscriptionState::beginning_at(before.subscription_type, first);
     state.awaits_content = before.awaits_content;

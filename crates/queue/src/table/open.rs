@@ -58,6 +58,8 @@ pub(crate) struct KnownTable {
     pub opened: OpenedTable,
     /// The log's oldest version just before the table was opened.
     pub oldest: u64,
+    /// Whether a new consumer is already known to need no snapshot.
+    pub is_replayable: bool,
 }
 
 impl KnownTable {
@@ -72,6 +74,7 @@ impl KnownTable {
             cached_lake,
             opened,
             oldest,
+            is_replayable: false,
         }))
     }
 }

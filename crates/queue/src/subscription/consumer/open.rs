@@ -14,6 +14,7 @@ use super::handle::SubscriptionHandle;
 use super::progress::ConsumerProgress;
 use super::run::Subscription;
 use super::table_reader::TableEvent;
+use crate::consume::beginning::RewrittenFile;
 use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
 use crate::log::lake::Lake;
@@ -77,6 +78,7 @@ impl Subscription {
         Lease::warn_if_short(options.lease);
         stored.fit_to_log(lake, &name).await?;
         stored.check_start(lake, &name, options.consumer.start)?;
+        let is_new = stored.begun_state().is_none();
         let StoredSubscription { cursor, mut table } = stored;
         let latest_version = table.as_ref().map(|table| table.opened.version);
         let id = random::id();
@@ -96,6 +98,15 @@ impl Subscription {
                 .consumer
                 .reading
                 .layout(lake, &opened.protocol, &opened.metadata)?;
+        }
+        // Beginning checks this again, but has saved the subscription's type by then. It also repeats
+        // a search that has failed.
+        if is_new
+            && subscription_type != SubscriptionType::Shared
+            && let Some(table) = &mut table
+            && let Ok(Some(file)) = RewrittenFile::find(lake, table, &options.consumer).await
+        {
+            file.check(lake, subscription_type)?;
         }
         // A standby may wait long before it reads, so it drops the cached log.
         let is_held = saved.is_some_and(|saved| saved.holder.is_some());
@@ -218,9 +229,12 @@ impl Subscription {
             }
         }
         if is_new {
+            let subscription_type = shared.options.subscription_type;
+            if let Some(file) = self.table.rewritten() {
+                file.check(&shared.lake, subscription_type)?;
+            }
             let first = self.table.first_position().unwrap_or_default();
-            let mut state =
-                SubscriptionState::beginning_at(shared.options.subscription_type, first);
+            let mut state = SubscriptionState::beginning_at(subscription_type, first);
             for slot in state.slots.values_mut() {
                 slot.generation = shared.lease.generation();
             }

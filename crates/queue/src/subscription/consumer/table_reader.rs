@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
+use crate::consume::beginning::RewrittenFile;
 use crate::consume::consumer::Consumer;
 use crate::consume::follower::{FileSelection, LogEvent};
 use crate::consume::options::{ConsumerOptions, Start};
@@ -160,6 +161,10 @@ impl TableReader {
     /// Where reading began, once the table is open.
     pub(super) fn first_position(&self) -> Option<Position> {
         self.consumer.as_ref().map(Consumer::first_position)
+    }
+
+    pub(super) fn rewritten(&self) -> Option<&RewrittenFile> {
+        self.consumer.as_ref()?.rewritten()
     }
 
     /// How long the reader waited for the last data file.

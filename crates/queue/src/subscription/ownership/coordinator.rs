@@ -285,6 +285,9 @@ async fn next_assignment(
     if assignment.slots.is_empty() {
         // The subscription is new, so create its slots at the start position.
         let consumer = Consumer::open(lake, options.consumer.clone()).await?;
+        if let Some(file) = consumer.rewritten() {
+            file.check(lake, options.subscription_type)?;
+        }
         let first = consumer.first_position();
         drop(consumer);
         let begun = SubscriptionState::beginning_at(options.subscription_type, first);
