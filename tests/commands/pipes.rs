@@ -66,6 +66,15 @@ fn acknowledged(store: &Store, total: usize) -> usize {
     first
 }
 
+/// How many of 50,000 messages the running subscription has saved as acknowledged.
+fn saved_acknowledgements(store: &Store) -> u64 {
+    let stats = store.s3mq("stats --lake-path t --json").run();
+    let Ok(line) = serde_json::from_str::<serde_json::Value>(&stats.stdout) else {
+        return 0;
+    };
+    50_000 - line["backlog"].as_u64().unwrap()
+}
+
 #[test]
 fn a_reader_that_takes_one_buffer_acknowledges_nothing() {
     for channel in channels() {
@@ -150,4 +159,92 @@ fn a_reader_that_takes_nothing_is_given_up() {
     assert_eq!(output.status.code(), Some(1));
     snapshot!([String::from_utf8(output.stderr).unwrap()]);
     assert_eq!(acknowledged(&store, 500), 0);
+}
+
+#[test]
+fn acknowledgements_follow_a_slow_reader_while_the_pipe_is_full() {
+    let store = queue_of(50_000);
+    let (mut child, mut reader) = start(&store, Channel::Pipe, "--ack-interval-ms 50");
+
+    // The reader takes far less than a write, and goes on until some of that is acknowledged.
+    let mut taken = 0;
+    while saved_acknowledgements(&store) == 0 {
+        take_lines(&mut reader, 1);
+        taken += 1;
+        assert!(taken < 300, "nothing was acknowledged");
+    }
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    child.wait().unwrap();
+
+    assert!((1..taken).contains(&acknowledged(&store, 50_000)));
+}
+
+/// Stops `receive` once it has filled the pipe. Returns what is in the pipe, and standard error.
+fn stopped_while_full(store: &Store, options: &str) -> (String, String) {
+    let mut command = with_streams(store, &format!("receive --lake-path t {options}"));
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let mut stdout = child.stdout.take().unwrap();
+    let mut first = [0];
+    stdout.read_exact(&mut first).unwrap();
+
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    let stderr = child.wait_with_output().unwrap().stderr;
+
+    let taken = io::read_to_string(first.chain(stdout)).unwrap();
+    (taken, String::from_utf8(stderr).unwrap())
+}
+
+#[test]
+fn a_signal_leaves_only_whole_messages_in_the_pipe() {
+    for message_bytes in [46, 2_100, 11_000] {
+        let store = Store::start();
+        let line = "x".repeat(message_bytes) + "\n";
+        send(&store, "", &line.repeat(400_000 / message_bytes)).exits(0);
+
+        for options in ["", "--subscription s"] {
+            let (taken, stderr) = stopped_while_full(&store, options);
+
+            assert_eq!(taken.len() % line.len(), 0, "{message_bytes} {options}");
+            assert!(!stderr.contains("cut"), "{stderr}");
+        }
+    }
+}
+
+#[test]
+fn a_message_that_is_larger_than_the_pipe_is_cut_with_a_warning() {
+    let store = Store::start();
+    send(&store, "", &"x".repeat(3_000_000)).exits(0);
+
+    let (_, stderr) = stopped_while_full(&store, "--subscription s");
+
+    assert!(stderr.contains("standard output is cut"), "{stderr}");
+}
+
+#[test]
+fn a_subscription_stops_before_a_message_of_two_lines_unless_lines_are_asked_for() {
+    let store = Store::start();
+    let messages = "\0\0\0\x05first\0\0\0\x03a\nb\0\0\0\x04last";
+    send(&store, "--format length-prefixed", messages).exits(0);
+
+    let (child, reader) = start(&store, Channel::Pipe, "");
+    let piped = io::read_to_string(reader).unwrap();
+    let ended = child.wait_with_output().unwrap();
+
+    assert_eq!(piped, "first\n");
+    assert_eq!(ended.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("--format json"));
+    assert_eq!(
+        received(&store, "--subscription s --format lines"),
+        "a\nb\nlast\n"
+    );
+
+    let filed = store
+        .s3mq("receive --lake-path t --subscription other")
+        .run();
+    assert_eq!(filed.exits(1).stdout, "first\n");
+    assert_eq!(
+        received(&store, "--subscription other --format lines"),
+        "a\nb\nlast\n"
+    );
 }

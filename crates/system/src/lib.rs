@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sysinfo::{CpuRefreshKind, System};
 
-pub use reader::{Reader, Unread};
+pub use reader::{Capacity, Reader, Unread};
 pub use stdio::Stream;
 
 cfg_select! {

@@ -27,6 +27,15 @@ pub enum Unread {
     Unknown,
 }
 
+/// How much can lie between the writer and its reader, so that a write doesn't wait.
+#[derive(Clone, Copy, Debug)]
+pub struct Capacity {
+    /// A write may take a page of its own, however short it is.
+    pub pages: u64,
+    /// The size of a page.
+    pub page_bytes: u64,
+}
+
 impl Reader {
     /// Returns `None` unless the system tells how far the reader of `stream` has come. Linux does
     /// so for pipes and Unix sockets, and macOS for pipes.
@@ -40,6 +49,29 @@ impl Reader {
             return Ok(None);
         }
         Ok(Some(Self { end, is_socket }))
+    }
+
+    /// A socket's capacity is unknown, and so is that of a pipe on macOS. They get the least that
+    /// their system gives by default.
+    #[allow(unsafe_code, reason = "rustix is built without these calls")]
+    pub fn capacity(&self) -> Capacity {
+        #[cfg(target_os = "linux")]
+        if !IS_PORTABLE && !self.is_socket {
+            // SAFETY: the call only reads a property of the descriptor.
+            let bytes = unsafe { libc::fcntl(self.end.as_raw_fd(), libc::F_GETPIPE_SZ) };
+            // SAFETY: the call only reads a constant of the system.
+            let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+            if let (Ok(bytes), Ok(page_bytes)) = (u64::try_from(bytes), u64::try_from(page_bytes)) {
+                return Capacity {
+                    pages: (bytes / page_bytes).max(1),
+                    page_bytes,
+                };
+            }
+        }
+        Capacity {
+            pages: if self.is_socket { 32 } else { 4 },
+            page_bytes: 4096,
+        }
     }
 
     /// Whether the reader has closed its end.

@@ -8,7 +8,8 @@ mod pipe;
 mod print;
 
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, IsTerminal};
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::losses::Losses;
 use self::output::has_reader_left;
-use self::print::{Format, Printer};
+use self::print::{Format, LineFeeds, Printer};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::base::exit::{Exit, Failure};
 use crate::base::units::{Seconds, count, parse_ms};
@@ -55,9 +56,10 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, short)]
     follow: bool,
 
-    /// How messages are printed
-    #[arg(long, value_enum, default_value = "lines")]
-    format: Format,
+    /// How messages are printed [default: lines, but a subscription stops before a message that has
+    /// a line feed, unless the output is a terminal]
+    #[arg(long, value_enum)]
+    format: Option<Format>,
 
     /// Print each message after its key and DELIMITER; \t is a tab. JSON always has the key
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
@@ -116,7 +118,20 @@ pub(crate) struct ReceiveOptions {
 
 impl ReceiveOptions {
     fn prints_keys(&self) -> bool {
-        self.key_delimiter.is_some() || self.format == Format::Json
+        self.key_delimiter.is_some() || self.format == Some(Format::Json)
+    }
+
+    fn printer(&self) -> io::Result<Printer> {
+        // A reader would take such a message for two, and a subscription would acknowledge it.
+        let stops =
+            self.subscription.is_some() && self.format.is_none() && !io::stdout().is_terminal();
+        let line_feeds = if stops {
+            LineFeeds::Stop
+        } else {
+            LineFeeds::Warn
+        };
+        let format = self.format.unwrap_or(Format::Lines);
+        Printer::new(format, self.key_delimiter.clone(), line_feeds)
     }
 }
 
@@ -129,8 +144,8 @@ pub(crate) async fn receive(
     stop: &CancellationToken,
 ) -> Result<Exit, Failure> {
     let queue = queue.bound_to_one_table();
-    let printer =
-        Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
+    let printer = options.printer().map_err(cannot_write)?;
+    let is_within_message = printer.is_within_message();
 
     let resolving = resolve_start(start, &queue, options.subscription.as_ref());
     let Some(resolved) = stop.run_until_cancelled(resolving).await else {
@@ -157,6 +172,12 @@ pub(crate) async fn receive(
         None => receiver.read_table(start).await,
         Some(name) => receiver.read_subscription(name, start).await,
     };
+    if stop.is_cancelled() && is_within_message.load(Relaxed) {
+        eprint_warning(
+            "the last message on standard output is cut, since it is larger than the pipe and the \
+             reader didn't take it in time",
+        );
+    }
     choose_exit(result, &receiver.losses, stop)
 }
 
@@ -473,9 +494,14 @@ impl Receiver<'_> {
 
     async fn write(&mut self, batch: MessageBatch) -> Result<(), Failure> {
         self.remaining -= batch.len();
-        self.with_printer(move |printer| printer.print(batch))
-            .await?;
-        Ok(())
+        let printing = self.with_printer(move |printer| printer.print(batch));
+        let Some(position) = printing.await?.flatten() else {
+            return Ok(());
+        };
+        Err(Failure::runtime(format!(
+            "the message {position} has a line feed, so a reader would take it for two; keep it \
+             whole with --format json or length-prefixed, or give --format lines"
+        )))
     }
 
     /// Runs `work` on another thread, so that a slow reader or disk delays neither lease renewal

@@ -1,5 +1,7 @@
-//! Writes a subscription's messages into a pipe or a Unix socket, and acknowledges those that the
-//! reader has handled.
+//! Writes messages into a pipe or a Unix socket, and acknowledges those that the reader has handled.
+//!
+//! A message is begun only when there is room for all of it. So no write waits, acknowledgements
+//! follow a slow reader, and the process can end at any time without leaving half a message.
 //!
 //! A reader takes a buffer of bytes, handles it, and comes back for more. So bytes count as handled
 //! once the reader has taken later bytes. The last message before a pause has no later bytes. It is
@@ -8,18 +10,19 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use s3mq_queue::Receipt;
-use s3mq_system::{Reader, Stream, Unread};
+use s3mq_system::{Capacity, Reader, Stream, Unread};
 use tokio::time::Instant;
 
-/// The most bytes of one write. The reader's progress is checked between two writes.
-const WRITE_BYTES: usize = 32 << 10;
-/// After this many bytes that aren't known to be taken, writing waits for an empty pipe. A socket
-/// tells only when it is empty, so its acknowledgements would otherwise lag without a limit.
-const MAX_UNTAKEN_BYTES: u64 = 1 << 20;
-/// No system call waits for an empty pipe, so it is polled. The pauses grow between these limits.
+/// No system call waits for room or for an empty pipe, so it is polled. A quick reader takes less
+/// time than the shortest sleep, so the first polls only yield.
+const YIELDING: Duration = Duration::from_micros(200);
+/// The later pauses grow between these limits.
 const MIN_PAUSE: Duration = Duration::from_micros(20);
 const MAX_PAUSE: Duration = Duration::from_millis(10);
 /// How long one call of [`Pipe::wait_for_reader`] waits at most.
@@ -29,6 +32,11 @@ const WAIT: Duration = Duration::from_millis(100);
 pub(super) struct Pipe {
     stream: Stream,
     reader: Reader,
+    capacity: Capacity,
+    /// The writes that the reader may not have taken in full.
+    writes: VecDeque<Range<u64>>,
+    /// Whether only a part of a message is written. Only one that is larger than the pipe can be.
+    is_within_message: Arc<AtomicBool>,
     /// The end of each unacknowledged message, including those that aren't written yet.
     ends: VecDeque<u64>,
     /// The receipts of the same messages, in the same order.
@@ -51,7 +59,10 @@ impl Pipe {
         };
         Ok(Some(Self {
             stream,
+            capacity: reader.capacity(),
             reader,
+            writes: VecDeque::new(),
+            is_within_message: Arc::default(),
             ends: VecDeque::new(),
             receipts: VecDeque::new(),
             last_message_bytes: 0,
@@ -60,6 +71,11 @@ impl Pipe {
             unread: Unread::Exactly(0),
             stalled_for: Duration::ZERO,
         }))
+    }
+
+    /// A flag that can be read while another thread writes.
+    pub(super) fn is_within_message(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_within_message)
     }
 
     /// Keeps the receipt of the messages that are added next.
@@ -94,7 +110,7 @@ impl Pipe {
     /// Hands over the message that is left in `buffer`, and acknowledges everything once the reader
     /// has taken it. Returns earlier if the reader is slow, since new messages may have come.
     pub(super) fn wait_for_reader(&mut self, buffer: &mut Vec<u8>) -> io::Result<()> {
-        while self.wait_until_empty()? {
+        while self.wait_for_room(self.capacity.pages)? {
             if buffer.is_empty() {
                 self.acknowledge_until(self.written);
                 return Ok(());
@@ -107,27 +123,55 @@ impl Pipe {
         Ok(())
     }
 
-    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        for part in bytes.chunks(WRITE_BYTES) {
-            while self.written - self.taken > MAX_UNTAKEN_BYTES {
-                self.wait_until_empty()?;
-            }
-            self.stream.write_all(part)?;
-            self.written += part.len() as u64;
+    /// Writes the next whole messages.
+    pub(super) fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            let (messages, rest) = bytes.split_at(self.next_write_bytes(bytes.len()));
+            bytes = rest;
+            let pages = (messages.len() as u64).div_ceil(self.capacity.page_bytes);
+            while !self.wait_for_room(pages.min(self.capacity.pages))? {}
+
+            self.is_within_message
+                .store(pages > self.capacity.pages, Relaxed);
+            self.stream.write_all(messages)?;
+            self.is_within_message.store(false, Relaxed);
+            let end = self.written + messages.len() as u64;
+            self.writes.push_back(self.written..end);
+            self.written = end;
             self.stalled_for = Duration::ZERO;
-            self.check_reader()?;
         }
         Ok(())
     }
 
-    /// Returns whether the reader has taken all bytes within [`WAIT`]. Fails if it has left.
-    fn wait_until_empty(&mut self) -> io::Result<bool> {
+    /// The size of the next message, and of as many further ones as fit into half of the pipe. The
+    /// reader can then take one write while the next is made.
+    fn next_write_bytes(&self, available: usize) -> usize {
+        let half = self.capacity.pages * self.capacity.page_bytes / 2;
+        let limit = self.written + half.min(available as u64);
+        let first = self.ends.partition_point(|end| *end <= self.written);
+        let count = self.ends.partition_point(|end| *end <= limit);
+        (self.ends[count.saturating_sub(1).max(first)] - self.written) as usize
+    }
+
+    /// The most pages that the unread bytes can take.
+    fn used_pages(&self) -> u64 {
+        let pages = |bytes: u64| bytes.div_ceil(self.capacity.page_bytes);
+        let mut used = 0;
+        for write in &self.writes {
+            // The reader may be in the middle of a page.
+            used += pages(write.end - write.start).min(pages(write.end - self.taken) + 1);
+        }
+        used
+    }
+
+    /// Returns whether this many pages are free within [`WAIT`]. Fails if the reader has left.
+    fn wait_for_room(&mut self, pages: u64) -> io::Result<bool> {
         let began = Instant::now();
         loop {
             // A reader may take the last bytes and leave, so the check comes after this question.
             let has_left = self.reader.has_left();
             self.check_reader()?;
-            if self.taken == self.written {
+            if self.used_pages() + pages <= self.capacity.pages {
                 return Ok(true);
             }
             if has_left {
@@ -137,7 +181,11 @@ impl Pipe {
             if waited >= WAIT {
                 return Ok(false);
             }
-            std::thread::sleep((waited / 8).clamp(MIN_PAUSE, MAX_PAUSE));
+            if waited < YIELDING {
+                std::thread::yield_now();
+            } else {
+                std::thread::sleep((waited / 8).clamp(MIN_PAUSE, MAX_PAUSE));
+            }
         }
     }
 
@@ -156,6 +204,7 @@ impl Pipe {
         if taken > self.taken {
             self.acknowledge_until(self.taken);
             self.taken = taken;
+            self.writes.retain(|write| write.end > taken);
         }
         Ok(())
     }

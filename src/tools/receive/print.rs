@@ -1,6 +1,8 @@
 //! Formats messages, writes them, and acknowledges them once their output has them safely.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -66,54 +68,89 @@ fn rfc3339(time: SystemTime) -> Option<String> {
 /// Writes messages to standard output. Writes block while a pipe is full, which gives backpressure.
 pub(super) struct Printer {
     output: Output,
-    /// Takes the place of `output` if a subscription's messages go to another program.
+    /// Takes the place of `output` if the messages go to another program.
     pipe: Option<Pipe>,
-    /// The receipts of the messages that are in the output file, but may not be on disk yet.
-    unsynced: Vec<Receipt>,
+    /// Whether the messages are a subscription's.
+    acknowledges: bool,
+    /// The messages that are in the output file, but may not be on disk yet.
+    unsynced: Vec<Written>,
     /// Whole messages that are still to be written.
     buffer: Vec<u8>,
     format: Format,
     key_delimiter: Option<String>,
-    has_warned_of_line_feeds: bool,
+    line_feeds: LineFeeds,
+}
+
+/// The first messages of a batch, which are in the output.
+struct Written {
+    receipt: Receipt,
+    count: usize,
+}
+
+/// What becomes of a message with a line feed, which a reader of lines takes for two.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum LineFeeds {
+    Stop,
+    Warn,
+    Print,
 }
 
 impl Printer {
-    pub(super) fn new(format: Format, key_delimiter: Option<String>) -> io::Result<Self> {
+    pub(super) fn new(
+        format: Format,
+        key_delimiter: Option<String>,
+        line_feeds: LineFeeds,
+    ) -> io::Result<Self> {
         Ok(Self {
             output: Output::open()?,
-            pipe: None,
+            pipe: Pipe::of_stdout()?,
+            acknowledges: false,
             unsynced: Vec::new(),
             buffer: Vec::new(),
             format,
             key_delimiter,
-            has_warned_of_line_feeds: false,
+            line_feeds,
         })
     }
 
     /// Prepares for the messages of a subscription. In a file, they must not run into a message
     /// that an earlier process left incomplete.
     pub(super) fn resume(&mut self) -> io::Result<()> {
-        self.pipe = Pipe::of_stdout()?;
+        self.acknowledges = true;
         match self.format {
             Format::Lines | Format::Json => self.output.end_torn_line(),
             Format::LengthPrefixed => self.output.refuse_torn_record(),
         }
     }
 
+    /// See [`Pipe::is_within_message`].
+    pub(super) fn is_within_message(&self) -> Arc<AtomicBool> {
+        self.pipe
+            .as_ref()
+            .map(Pipe::is_within_message)
+            .unwrap_or_default()
+    }
+
     /// Writes the batch's messages. A file or a pipe may leave some for [`Self::acknowledge`].
-    pub(super) fn print(&mut self, mut batch: MessageBatch) -> io::Result<()> {
-        let receipt = batch.take_receipt();
+    /// Returns the position of the message at which it has stopped for a line feed.
+    pub(super) fn print(&mut self, mut batch: MessageBatch) -> io::Result<Option<Position>> {
+        let mut receipt = batch.take_receipt();
+        let count;
         if let Some(pipe) = &mut self.pipe {
             pipe.add_receipt(receipt);
-            return self.write_messages(&batch);
-        }
-        self.write_messages(&batch)?;
-        if self.output.is_file() && receipt.is_open() {
-            self.unsynced.push(receipt);
+            count = self.write_messages(&batch)?;
         } else {
-            receipt.ack();
+            count = self.write_messages(&batch)?;
+            if self.output.is_file() && receipt.is_open() {
+                self.unsynced.push(Written { receipt, count });
+            } else {
+                receipt.ack_first(count);
+            }
         }
-        Ok(())
+        if count == batch.len() {
+            return Ok(None);
+        }
+        Ok(batch.positions().nth(count))
     }
 
     pub(super) fn has_unacknowledged(&self) -> bool {
@@ -135,12 +172,12 @@ impl Printer {
     pub(super) fn sync(&mut self) -> io::Result<()> {
         // The receipts are taken first, so that a failed sync drops them. A later sync could
         // succeed even though their messages never reached the disk.
-        let receipts = std::mem::take(&mut self.unsynced);
-        if !receipts.is_empty() {
+        let unsynced = std::mem::take(&mut self.unsynced);
+        if !unsynced.is_empty() {
             self.output.sync()?;
         }
-        for receipt in &receipts {
-            receipt.ack();
+        for Written { mut receipt, count } in unsynced {
+            receipt.ack_first(count);
         }
         Ok(())
     }
@@ -150,7 +187,8 @@ impl Printer {
         self.pipe = None;
     }
 
-    fn write_messages(&mut self, batch: &MessageBatch) -> io::Result<()> {
+    /// Returns how many messages were written.
+    fn write_messages(&mut self, batch: &MessageBatch) -> io::Result<usize> {
         let is_json = self.format == Format::Json;
         let commit_time = match batch.commit_time() {
             Some(time) if is_json => rfc3339(time),
@@ -170,30 +208,47 @@ impl Printer {
             },
         });
 
-        let Some(rows) = batch.rows() else {
-            for (message, envelope) in batch.data().zip(envelopes) {
-                self.push(message, envelope, Content::Data)?;
+        let mut count = 0;
+        if let Some(rows) = batch.rows() {
+            // Convert one row at a time, since the JSON of all rows may be many times as large as
+            // the batch.
+            let mut json = Vec::new();
+            for envelope in envelopes {
+                json.clear();
+                write_json(&rows, count, &mut json);
+                if !self.push(&json, envelope, Content::Row)? {
+                    break;
+                }
+                count += 1;
             }
-            return self.flush();
-        };
-
-        // Convert one row at a time, since the JSON of all rows may be many times as large as the
-        // batch.
-        let mut json = Vec::new();
-        for (row, envelope) in envelopes.enumerate() {
-            json.clear();
-            write_json(&rows, row, &mut json);
-            self.push(&json, envelope, Content::Row)?;
+        } else {
+            for (message, envelope) in batch.data().zip(envelopes) {
+                if !self.push(message, envelope, Content::Data)? {
+                    break;
+                }
+                count += 1;
+            }
         }
-        self.flush()
+        self.flush()?;
+        Ok(count)
     }
 
-    /// Adds a message to the buffer, and writes the buffer out if it is full.
+    /// Adds a message to the buffer, and writes the buffer out if it is full. Returns false if the
+    /// printer stops before this message.
     #[inline]
-    fn push(&mut self, message: &[u8], envelope: Envelope<'_>, content: Content) -> io::Result<()> {
+    fn push(
+        &mut self,
+        message: &[u8],
+        envelope: Envelope<'_>,
+        content: Content,
+    ) -> io::Result<bool> {
         let start = self.buffer.len();
         match (self.format, content) {
-            (Format::Lines, _) => self.push_line(envelope.key, message),
+            (Format::Lines, _) => {
+                if !self.push_line(envelope.key, message) {
+                    return Ok(false);
+                }
+            }
             (Format::LengthPrefixed, _) => self.push_length_prefixed(envelope.key, message),
             (Format::Json, Content::Row) => self.push_json_row(&envelope, message)?,
             (Format::Json, Content::Data) => self.push_json_data(envelope, message)?,
@@ -204,15 +259,18 @@ impl Printer {
         if self.buffer.len() >= WRITE_BYTES {
             self.flush()?;
         }
-        Ok(())
+        Ok(true)
     }
 
     #[inline]
-    fn push_line(&mut self, key: Option<&str>, message: &[u8]) {
+    fn push_line(&mut self, key: Option<&str>, message: &[u8]) -> bool {
         let pieces = record_pieces(key, self.key_delimiter.as_deref(), message);
         let has_line_feed = |piece: &&[u8]| memchr::memchr(b'\n', piece).is_some();
-        if !self.has_warned_of_line_feeds && pieces.iter().any(has_line_feed) {
-            self.has_warned_of_line_feeds = true;
+        if self.line_feeds != LineFeeds::Print && pieces.iter().any(has_line_feed) {
+            if self.line_feeds == LineFeeds::Stop {
+                return false;
+            }
+            self.line_feeds = LineFeeds::Print;
             eprint_warning(
                 "a message has several lines; \
                  --format json or length-prefixed keeps messages apart",
@@ -223,6 +281,7 @@ impl Printer {
             self.buffer.extend_from_slice(piece);
         }
         self.buffer.push(b'\n');
+        true
     }
 
     #[inline]
@@ -256,10 +315,11 @@ impl Printer {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if let Some(pipe) = &mut self.pipe {
-            return pipe.write_all_but_last(&mut self.buffer);
-        }
-        let written = self.output.write(&self.buffer);
+        let written = match &mut self.pipe {
+            Some(pipe) if self.acknowledges => return pipe.write_all_but_last(&mut self.buffer),
+            Some(pipe) => pipe.write(&self.buffer),
+            None => self.output.write(&self.buffer),
+        };
         self.buffer.clear();
         written
     }
