@@ -112,6 +112,11 @@ async fn an_interrupted_copy_cannot_be_read() {
         }
         let receive = store.run("receive --lake-path copy/t").await;
         assert!(!receive.status.success(), "after {seconds} s");
+        let has_objects = |keys: Vec<String>| keys.iter().any(|key| key.starts_with("copy/t/"));
+        if has_objects(keys(&store).await) {
+            store.run("clean --lake-path copy/t --yes").await.exits(0);
+            assert!(!has_objects(keys(&store).await), "after {seconds} s");
+        }
     }
 }
 
@@ -133,6 +138,72 @@ async fn a_backup_fails_if_it_loses_its_lease() {
     let stats = store.run("stats --lake-path copy/t").await;
     assert!(stats.stderr.contains("an unfinished backup"));
     store.run("clean --lake-path copy/t --yes").await.exits(0);
+}
+
+#[s3mq_testkit::test]
+async fn a_copy_begins_where_another_client_has_cleaned_the_log_meanwhile() {
+    // The marker is the copy's first object, so the log is cleaned before any entry is read.
+    let rule =
+        "method = 'PUT'\nkey = 'copy/t/_s3mq/marker.json'\naction = 'delay'\ndelay_ms = 9000";
+    let store = world::start(S3::default().rule(rule)).await;
+    fill(&store).await;
+    let backup = store.spawn(BACKUP);
+    sleep(Duration::from_secs(5)).await;
+
+    for version in 0..2 {
+        let key = format!("t/_delta_log/{version:020}.json");
+        store.delete(&key.as_str().into()).await;
+    }
+
+    backup.finish().await.exits(0);
+    assert_eq!(backlog(&store, "copy/t", "new").await, "abc");
+}
+
+#[s3mq_testkit::test]
+async fn a_file_outside_the_table_is_named_and_the_rest_is_copied() {
+    let store = world::start(S3::default()).await;
+    fill(&store).await;
+    let add = serde_json::json!({ "add": {
+        "path": "s3://s3mq/elsewhere/a.parquet", "size": 9, "modificationTime": 1,
+        "partitionValues": {}, "dataChange": true,
+    }});
+    let entry = format!("t/_delta_log/{:020}.json", 4).as_str().into();
+    let objects = store.store.objects();
+    objects.put(&entry, add.to_string().into()).await.unwrap();
+
+    let backup = store.run(BACKUP).await;
+
+    assert!(backup.exits(3).stderr.contains("elsewhere/a.parquet"));
+    let mut copied = keys(&store).await;
+    copied.retain(|key| key.starts_with("copy/t/part-"));
+    assert_eq!(copied.len(), 3);
+}
+
+#[s3mq_testkit::test]
+async fn a_copy_of_a_copy_seeks_to_a_time_as_the_original_does() {
+    let store = world::start(S3::default()).await;
+    let producer = queue(&store, "t").producer().open().await.unwrap();
+    for text in ["old", "new"] {
+        producer.send(text).await.unwrap();
+        producer.flush().await.unwrap();
+        sleep(Duration::from_secs(100)).await;
+    }
+    producer.close().await.unwrap();
+
+    store.run(BACKUP).await.exits(0);
+    let again = "backup --lake-path copy/t --to s3://s3mq/again";
+    store.run(again).await.exits(0);
+
+    for path in ["t", "copy/t", "again/t"] {
+        let start = s3mq_queue::StartAt::Age(Duration::from_secs(150));
+        let mut consumer = queue(&store, path)
+            .consumer()
+            .start(start)
+            .open()
+            .await
+            .unwrap();
+        assert_eq!(consumer.receive().await.unwrap().data(), b"new", "{path}");
+    }
 }
 
 #[s3mq_testkit::test]

@@ -14,7 +14,7 @@ use crate::base::units::grouped;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
 use crate::console::process::signals;
-use crate::console::terminal::{Progress, print_verbatim};
+use crate::console::terminal::{Progress, eprint_warning, print_verbatim};
 use crate::transport::delta::connect_store;
 
 /// Copy a queue with its subscriptions and dead letters, while it is in use
@@ -106,27 +106,33 @@ async fn back_up(args: Args) -> Result<Vec<CopiedTable>, Failure> {
     Ok(queue.back_up(destination, &mut show).await?)
 }
 
-/// Fails if a table had lost objects before it was copied.
+/// How many faults of a table are named.
+const MAX_NAMED: usize = 20;
+
+/// Fails if a copy lacks something that its log refers to.
 fn refuse_damaged(tables: &[CopiedTable]) -> Result<(), Failure> {
+    let mut faults = Vec::new();
     for table in tables {
-        let Some((first, others)) = table.damage.split_first() else {
-            continue;
-        };
-        let more = match others.len() {
-            0 => String::new(),
-            count => format!(
-                ", and {} more are missing or damaged",
-                grouped(count as u64)
-            ),
-        };
-        return Err(Failure {
-            exit: Exit::Lossy,
-            message: format!(
-                "{} itself has lost data, and so has its copy: {first}{more}; keep your earlier \
-                 backups",
-                table.from
-            ),
-        });
+        faults.extend(table.damage.iter().map(|fault| (&table.from, fault)));
     }
-    Ok(())
+    let Some(((table, first), others)) = faults.split_first() else {
+        return Ok(());
+    };
+    for (table, fault) in others.iter().take(MAX_NAMED) {
+        eprint_warning(&format!("{table}: {fault}"));
+    }
+    let more = match others.len() {
+        0 => String::new(),
+        count => format!(
+            ", and {} more are missing or damaged",
+            grouped(count as u64)
+        ),
+    };
+    Err(Failure {
+        exit: Exit::Lossy,
+        message: format!(
+            "the copy of {table} has only what its folder still had: {first}{more}; keep your \
+             earlier backups"
+        ),
+    })
 }

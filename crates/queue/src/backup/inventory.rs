@@ -1,7 +1,7 @@
 //! Finds the files that a copy needs. Those that the log names are requested by name, since a
 //! listing may have gaps among the commits that are made during it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt;
 use object_store::ObjectMeta;
@@ -10,10 +10,11 @@ use object_store::path::Path;
 use super::source::Source;
 use crate::error::CoreError;
 use crate::log::entries::ReadEntry;
-use crate::log::entry::split_uri;
+use crate::log::entry::{DeletionVector, split_uri};
 use crate::log::file_names::{version_of_entry, version_of_log_file, versions_of_compaction};
 use crate::log::lake::Lake;
-use crate::table::key_forms::is_foreign;
+use crate::table::deletion_vectors::key_of_vector;
+use crate::table::key_forms::{is_data_file, is_foreign};
 use crate::table::live_files::{TimedFile, fold_live_files};
 use crate::table::objects;
 
@@ -22,7 +23,7 @@ use crate::table::objects;
 pub(super) struct Wanted {
     /// 0 if it is unknown.
     pub size: u64,
-    /// Whether it is a data file of the newest version. Any other file may be gone for good reason.
+    /// Whether the newest version needs it. Any other file may be gone for good reason.
     pub is_live: bool,
     /// Whether the log names it as a data file.
     pub is_data: bool,
@@ -30,12 +31,15 @@ pub(super) struct Wanted {
 
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
-    /// Data files, and whatever else other clients keep in the table's folder.
-    pub files: BTreeMap<Path, Wanted>,
+    /// Data files, and whatever else is in the table's folder. See [`Self::take_files`].
+    files: BTreeMap<Path, Wanted>,
+    /// Whether the log is too damaged to tell which data files it needs.
+    needs_all_files: bool,
     /// Checkpoints, and the other files of the log that aren't entries.
     pub checkpoints: BTreeMap<Path, Wanted>,
-    /// What is wrong with the entries that were noted.
-    pub damage: Vec<String>,
+    /// What is wrong with the entries that were noted. A fault counts once, however often the log
+    /// repeats it.
+    pub damage: BTreeSet<String>,
 }
 
 impl Inventory {
@@ -43,8 +47,7 @@ impl Inventory {
     pub(super) async fn begin(source: &Source) -> Result<Self, CoreError> {
         let lake = &source.lake;
         let mut inventory = Self::default();
-        let oldest_checkpoint = lake.checkpoint_key(*source.versions.start());
-        inventory.checkpoints.entry(oldest_checkpoint).or_default();
+        inventory.note_checkpoint(lake, *source.versions.start());
 
         let mut listing = objects::list(lake, None);
         let failed = |error| lake.failed_list(&error);
@@ -52,13 +55,34 @@ impl Inventory {
             inventory.note_listed(source, object);
         }
 
-        let note = |live: &mut Vec<_>, file: TimedFile| live.push((file.add.path, file.add.size));
-        for (path, size) in fold_live_files(lake, *source.versions.end(), note).await? {
-            let wanted = inventory.data_file(lake, &path)?;
-            wanted.size = size;
-            wanted.is_live = true;
+        let note = |live: &mut Vec<_>, file: TimedFile| {
+            live.push((file.add.path, file.add.size, file.add.deletion_vector));
+        };
+        let live = match fold_live_files(lake, *source.versions.end(), note).await {
+            Ok(live) => live,
+            Err(error) if error.is_broken_table() => {
+                inventory.damage.insert(error.to_string());
+                inventory.needs_all_files = true;
+                return Ok(inventory);
+            }
+            Err(error) => return Err(error),
+        };
+        for (path, size, vector) in live {
+            if let Some(wanted) = inventory.data_file(lake, &path) {
+                wanted.size = size;
+                wanted.is_live = true;
+            }
+            if let Some(vector) = vector {
+                inventory.note_live_vector(lake, &path, &vector);
+            }
         }
         Ok(inventory)
+    }
+
+    pub(super) fn note_checkpoint(&mut self, lake: &Lake, version: u64) {
+        self.checkpoints
+            .entry(lake.checkpoint_key(version))
+            .or_default();
     }
 
     fn note_listed(&mut self, source: &Source, object: ObjectMeta) {
@@ -71,7 +95,8 @@ impl Inventory {
             size: object.size,
             ..Wanted::default()
         };
-        if is_foreign(&relative) {
+        // Only the listing has the size of a data file that no entry but a removal names.
+        if is_foreign(&relative) || is_data_file(&relative) {
             self.files.insert(object.location, wanted);
         } else if let Some(name) = relative.strip_prefix("_delta_log/")
             && version_of_entry(name).is_none()
@@ -82,29 +107,63 @@ impl Inventory {
         }
     }
 
+    fn note_live_vector(&mut self, lake: &Lake, path: &str, vector: &DeletionVector) {
+        match key_of_vector(lake, vector) {
+            Ok(Some(key)) => self.files.entry(key).or_default().is_live = true,
+            Ok(None) => {}
+            Err(problem) => {
+                let fault = format!("the deletion vector of {path} can't be copied: {problem}");
+                self.damage.insert(fault);
+            }
+        }
+    }
+
     /// Adds the files that an entry adds or removes, since a consumer may still have to read them.
-    pub(super) fn note_entry(&mut self, lake: &Lake, read: &ReadEntry) -> Result<(), CoreError> {
-        let Some(entry) = read.parse()? else {
-            return Ok(());
+    pub(super) fn note_entry(&mut self, lake: &Lake, read: &ReadEntry) {
+        let entry = match read.parse() {
+            Ok(Some(entry)) => entry,
+            Ok(None) => return,
+            Err(error) => {
+                self.damage.insert(error.to_string());
+                self.needs_all_files = true;
+                return;
+            }
         };
         if entry.missing_adds > 0 {
             let version = read.version;
             self.damage
-                .push(format!("the log entry {version} has lost a line"));
+                .insert(format!("the log entry {version} has lost a line"));
         }
         for add in &entry.adds {
-            self.data_file(lake, &add.path)?.size = add.size;
+            if let Some(wanted) = self.data_file(lake, &add.path) {
+                wanted.size = add.size;
+            }
         }
         for path in &entry.removes {
-            self.data_file(lake, path)?;
+            self.data_file(lake, path);
         }
-        Ok(())
     }
 
-    fn data_file(&mut self, lake: &Lake, path: &str) -> Result<&mut Wanted, CoreError> {
-        let wanted = self.files.entry(key_in_table(lake, path)?).or_default();
+    /// The files to copy. A data file of ours that the log doesn't name was never committed, or
+    /// belongs to a later version.
+    pub(super) fn take_files(&mut self, lake: &Lake) -> BTreeMap<Path, Wanted> {
+        let mut files = std::mem::take(&mut self.files);
+        if !self.needs_all_files {
+            files.retain(|key, wanted| wanted.is_data || !is_data_file(&lake.relative(key)));
+        }
+        files
+    }
+
+    /// Returns `None` if the copy's log would still point to the original.
+    fn data_file(&mut self, lake: &Lake, path: &str) -> Option<&mut Wanted> {
+        let Some(key) = key_in_table(lake, path) else {
+            let fault = format!("the data file {path} isn't named by a path within the table");
+            self.damage.insert(fault);
+            return None;
+        };
+        let wanted = self.files.entry(key).or_default();
         wanted.is_data = true;
-        Ok(wanted)
+        Some(wanted)
     }
 }
 
@@ -116,17 +175,8 @@ fn last_version_in(name: &str) -> Option<u64> {
     }
 }
 
-/// The key of a data file. Fails if the copy's log would still point to the original.
-fn key_in_table(lake: &Lake, path: &str) -> Result<Path, CoreError> {
-    if split_uri(path).is_none()
-        && let Ok(key) = lake.data_key(path)
-        && !lake.relative(&key).is_empty()
-    {
-        return Ok(key);
-    }
-    let problem = format!(
-        "its log names the data file {path}, which isn't a path within the table; copy the table \
-         with the client that made it"
-    );
-    Err(lake.cannot("back up", problem))
+fn key_in_table(lake: &Lake, path: &str) -> Option<Path> {
+    let key = lake.data_key(path).ok()?;
+    let is_within = split_uri(path).is_none() && !lake.relative(&key).is_empty();
+    is_within.then_some(key)
 }

@@ -8,6 +8,7 @@
 //! No reader can open an unfinished copy. The start of its log is written last, and until then an
 //! extra entry at its end demands a reader feature that no client has.
 
+mod copied_log;
 mod destination;
 mod inventory;
 mod source;
@@ -37,7 +38,8 @@ pub struct CopiedTable {
     pub objects: u64,
     /// The total size of those objects.
     pub bytes: u64,
-    /// The log entries and data files that the table itself has lost, in words.
+    /// What the log refers to but the copy lacks, in words: lost or damaged objects, and files
+    /// outside the table.
     pub damage: Vec<String>,
 }
 

@@ -2,14 +2,15 @@
 
 use std::ops::RangeInclusive;
 
+use crate::consume::start_at::dates::EntryDates;
 use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::cleaned::CLEANED;
 use crate::log::entries::latest_version;
 use crate::log::lake::Lake;
 use crate::subscription::{StoredObject, export_subscriptions};
+use crate::table::access::is_created_by_s3mq;
 use crate::table::commit::skip_if_late;
-use crate::table::key_forms::MARKER;
 use crate::table::maintenance_lease::take_for_backup;
 use crate::table::open::open_if_there;
 
@@ -18,6 +19,9 @@ pub(super) struct Source {
     /// The objects below `_s3mq/`, which were read before the end of the log was.
     pub state: Vec<StoredObject>,
     pub versions: RangeInclusive<u64>,
+    pub is_made_by_s3mq: bool,
+    /// The dates of the entries that were themselves restored from a backup.
+    pub dates: EntryDates,
     lease: Lease,
 }
 
@@ -33,12 +37,11 @@ impl Source {
         let lease = take_for_backup(&lake).await?;
 
         let mut state = export_subscriptions(&lake).await?;
-        for name in [MARKER, CLEANED] {
-            let key = lake.prefix().join(name);
-            if let Some(bytes) = lake.read_file_twice(&key).await? {
-                state.push(StoredObject { key, bytes });
-            }
+        let key = lake.prefix().join(CLEANED);
+        if let Some(bytes) = lake.read_file_twice(&key).await? {
+            state.push(StoredObject { key, bytes });
         }
+        let dates = EntryDates::read(&lake).await?;
 
         let gone = || CoreError::NoTable(lake.describe());
         let opened = open_if_there(&lake).await?.ok_or_else(gone)?;
@@ -49,6 +52,8 @@ impl Source {
             lake,
             state,
             versions: oldest..=newest,
+            is_made_by_s3mq: is_created_by_s3mq(&opened.metadata),
+            dates,
             lease,
         }))
     }

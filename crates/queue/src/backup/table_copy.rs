@@ -5,6 +5,7 @@ use std::pin::pin;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use serde_json::json;
 
+use super::copied_log::CopiedLog;
 use super::destination::Destination;
 use super::inventory::Inventory;
 use super::source::Source;
@@ -13,6 +14,8 @@ use super::{BackupProgress, CopiedTable, Report};
 use crate::error::CoreError;
 use crate::log::entries::{Entries, ReadEntry};
 use crate::log::entry::UNFINISHED_BACKUP;
+use crate::table::key_forms::{ENTRY_DATES, MARKER};
+use crate::table::marker::plain_marker;
 
 /// How many objects are on their way at once.
 const OBJECTS_AT_ONCE: usize = 64;
@@ -28,6 +31,10 @@ impl<'a> TableCopy<'a> {
     pub(super) async fn begin(source: &'a Source, parent: &Destination) -> Result<Self, CoreError> {
         let name = source.lake.prefix().path().filename().unwrap_or_default();
         let destination = parent.below(name)?;
+        // This comes first, since it lets `clean` delete an unfinished copy.
+        if source.is_made_by_s3mq {
+            destination.write(MARKER, plain_marker()).await?;
+        }
         let protocol = json!({ "protocol": {
             "minReaderVersion": 3,
             "minWriterVersion": 7,
@@ -58,7 +65,6 @@ impl<'a> TableCopy<'a> {
         let copied = &mut self.copied;
         let mut stages = Stages { copied, report };
 
-        // These come first, since the marker among them lets `clean` delete an unfinished copy.
         let mut state = Vec::new();
         for object in &self.source.state {
             state.push(transfer.write(&object.key, object.bytes.clone()));
@@ -66,19 +72,28 @@ impl<'a> TableCopy<'a> {
         stages.run_all("state objects", state.into_iter()).await?;
 
         let mut inventory = Inventory::begin(self.source).await?;
+        let mut log = CopiedLog::new(self.source);
         let mut entries = Entries::new(lake, *versions.start()..versions.end() + 1);
-        let oldest_entry = entries.next().await?;
+        let mut oldest_entry = entries.next().await?;
         if let Some(read) = &oldest_entry {
-            inventory.note_entry(lake, read)?;
+            inventory.note_entry(lake, read);
+            log.note(read);
         }
         let later_entries = stream::try_unfold(entries, next_entry).map(|read| {
-            let noted = read.and_then(|read| inventory.note_entry(lake, &read).map(|()| read));
-            async { transfer.entry(noted?).await }
+            if let Ok(read) = &read {
+                inventory.note_entry(lake, read);
+                log.note(read);
+            }
+            async { transfer.entry(read?).await }
         });
         let total = versions.end() - versions.start();
         stages.run("log entries", total, later_entries).await?;
 
-        let files = inventory.files.into_iter();
+        if let Some(checkpoint) = log.follow_cleanup(transfer, stages.copied).await? {
+            inventory.note_checkpoint(lake, checkpoint);
+            oldest_entry = None;
+        }
+        let files = inventory.take_files(lake).into_iter();
         let files = files.map(|(key, wanted)| transfer.file(key, wanted));
         stages.run_all("files", files).await?;
 
@@ -86,7 +101,10 @@ impl<'a> TableCopy<'a> {
         let checkpoints = inventory.checkpoints.into_iter();
         let checkpoints = checkpoints.map(|(key, wanted)| transfer.file(key, wanted));
         stages.run_all("checkpoints", checkpoints).await?;
+        self.copied.damage.extend(log.damage());
         self.copied.damage.extend(inventory.damage);
+        let key = lake.prefix().join(ENTRY_DATES);
+        self.copied.count(transfer.write(&key, log.dates()).await?);
         if let Some(read) = oldest_entry {
             self.copied.count(transfer.entry(read).await?);
         }

@@ -42,14 +42,15 @@ impl Transfer {
     pub(super) async fn entry(&self, read: ReadEntry) -> Result<Outcome, CoreError> {
         match read.bytes {
             Some(bytes) => self.write(&self.lake.entry_key(read.version), bytes).await,
-            None => Ok(missing(&format!("the log entry {}", read.version))),
+            None => Ok(Outcome::default()),
         }
     }
 
     pub(super) async fn file(&self, key: Path, wanted: Wanted) -> Result<Outcome, CoreError> {
         let size = wanted.size.min(BYTES_AT_ONCE.into()) as u32;
         let _room = self.room.acquire_many(size).await;
-        let what = format!("the data file {}", self.lake.relative(&key));
+        let kind = if wanted.is_data { "data file" } else { "file" };
+        let what = format!("the {kind} {}", self.lake.relative(&key));
         let Some(bytes) = self.lake.read_file_twice(&key).await? else {
             if wanted.is_live {
                 return Ok(missing(&what));

@@ -91,6 +91,13 @@ fn unreadable(lake: &Lake, add: &Add, problem: Problem) -> CoreError {
     Access::Read.refused(lake, reason)
 }
 
+/// The key of the file that holds a vector; `None` if the vector is inline. An error says why the
+/// table's folder has no such file.
+pub(crate) fn key_of_vector(lake: &Lake, vector: &DeletionVector) -> Result<Option<Path>, Problem> {
+    let (_, key) = locate(lake, vector)?;
+    Ok(key)
+}
+
 /// Validates a vector's descriptor from the log. Also returns the key of the vector's file, unless
 /// the vector is inline.
 fn locate(

@@ -10,6 +10,8 @@ use crate::storage::PREFLIGHT;
 
 /// The object that marks a directory as made by s3mq (`marker`).
 pub(crate) const MARKER: &str = "_s3mq/marker.json";
+/// The original dates of a backup's log entries (`EntryDates`).
+pub(crate) const ENTRY_DATES: &str = "_s3mq/dates.json";
 /// The lease of the process that maintains the table or backs it up (`maintenance_lease`).
 pub(crate) const MAINTAINER: &str = "_s3mq/maintainer.json";
 /// The leases of transactional producers, each named by a number (`producer_lease`).
@@ -80,7 +82,7 @@ fn split_at_state_directory(key: &str) -> Option<(&str, &str)> {
 /// the plain loops of `benches/layers`.
 fn is_state_object(name: &str) -> bool {
     let key = format!("_s3mq/{name}");
-    [MARKER, MAINTAINER, CLEANED].contains(&key.as_str())
+    [MARKER, MAINTAINER, CLEANED, ENTRY_DATES].contains(&key.as_str())
         || is_of_subscription(name)
         || is_producer_lease(&key)
         || name.strip_prefix("index/").is_some_and(is_number)

@@ -1,6 +1,7 @@
 //! The marker, an object that shows that s3mq made a directory even if no table is there. It also
 //! says whether the table in the directory is being deleted.
 
+use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::key_forms::MARKER;
@@ -35,8 +36,13 @@ impl Marker {
 
 /// Marks the directory of `lake` as made by s3mq.
 pub(crate) async fn mark_directory(lake: &Lake) -> Result<(), CoreError> {
+    lake.write_file(MARKER, plain_marker().into()).await
+}
+
+/// The contents of the marker of a table that isn't being deleted.
+pub(crate) fn plain_marker() -> Bytes {
     let marker = json!({ "createdBy": ENGINE_INFO, "deleting": false });
-    lake.write_file(MARKER, marker.to_string().into()).await
+    marker.to_string().into()
 }
 
 /// Marks the directory of `lake` as made by s3mq, and its table as being deleted.

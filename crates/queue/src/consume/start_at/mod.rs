@@ -1,5 +1,6 @@
 //! The starting point of a consumer, as a user gives it.
 
+pub(crate) mod dates;
 mod search;
 
 use std::fmt;

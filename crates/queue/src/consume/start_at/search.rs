@@ -11,8 +11,9 @@
 //! writer's time if that is later. A writer whose clock is fast puts these dates out of order, so
 //! the search also checks the versions before its result.
 
-use futures::future::BoxFuture;
+use futures::future::{self, BoxFuture};
 
+use super::dates::EntryDates;
 use super::{BeforeOldest, ResolvedStart, StartAt, millis, system_time, unix_ms};
 use crate::consume::options::Start;
 use crate::error::CoreError;
@@ -93,9 +94,11 @@ fn earliest_now_ms(lake: &Lake) -> i64 {
 /// The first version that [`counts_from_ms`] dates at `time_ms` or later. If there is none, returns
 /// the version after the latest.
 async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, CoreError> {
-    let is_since = |read: &ReadEntry| read.bytes.is_some() && counts_from_ms(read) >= time_ms;
-    let end = latest_version(lake, oldest).await? + 1;
-    let mut first = search(lake, oldest..end, is_since).await?;
+    let reading = future::try_join(latest_version(lake, oldest), EntryDates::read(lake));
+    let (latest, dates) = reading.await?;
+    let is_since =
+        |read: &ReadEntry| read.bytes.is_some() && counts_from_ms(read, &dates) >= time_ms;
+    let mut first = search(lake, oldest..latest + 1, is_since).await?;
     // `copied` is the last version before `first` that adds rows and counts as older than
     // `time_ms`, although the store received it later.
     let mut copied = None;
@@ -110,7 +113,7 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
             if is_since(&read) || (read.bytes.is_none() && read.version + 1 == first) {
                 first = read.version;
                 copied = None;
-            } else if stored_by_ms(&read) >= time_ms
+            } else if stored_by_ms(dates.written_ms(&read)) >= time_ms
                 && matches!(read.parse(), Ok(Some(entry)) if !entry.adds.is_empty())
             {
                 copied = copied.or(Some(read.version));
@@ -130,15 +133,16 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
 
 /// The latest time at which an entry may have become readable. The store rounds its time down to a
 /// second, and one more second is allowed for the PUT.
-fn stored_by_ms(read: &ReadEntry) -> i64 {
-    read.written_ms + 1_999
+fn stored_by_ms(written_ms: i64) -> i64 {
+    written_ms.saturating_add(1_999)
 }
 
 /// The time that the search uses for an entry. If the store's time is later than clock skew can
-/// explain, the table was copied, and only the writer's time counts.
-pub(super) fn counts_from_ms(read: &ReadEntry) -> i64 {
+/// explain, another tool has copied the table, and only the writer's time counts.
+pub(super) fn counts_from_ms(read: &ReadEntry, dates: &EntryDates) -> i64 {
+    let written_ms = dates.written_ms(read);
     match read.stamp_ms() {
-        Some(stamp_ms) if read.written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,
-        stamp_ms => stamp_ms.unwrap_or(0).max(stored_by_ms(read)),
+        Some(stamp_ms) if written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,
+        stamp_ms => stamp_ms.unwrap_or(0).max(stored_by_ms(written_ms)),
     }
 }

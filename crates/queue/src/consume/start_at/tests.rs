@@ -130,7 +130,7 @@ fn an_entry_counts_from_no_earlier_than_the_store_received_it() {
             written_ms: LONG_AGO_MS,
             requested_at,
         };
-        let too_late_ms = counts_from_ms(&read) - received_ms;
+        let too_late_ms = counts_from_ms(&read, &Default::default()) - received_ms;
         assert!(
             (0..=ahead_ms.max(999)).contains(&too_late_ms),
             "{ahead_ms}: {too_late_ms}"
