@@ -10,7 +10,7 @@ use serde_json::value::{RawValue, to_raw_value};
 /// The table property that lists the columns by name. It overrides [`COUNT`].
 const NAMES: &str = "delta.dataSkippingStatsColumns";
 /// The table property that chooses the first N columns, or all columns for -1.
-const COUNT: &str = "delta.dataSkippingNumIndexedCols";
+pub(crate) const COUNT: &str = "delta.dataSkippingNumIndexedCols";
 
 /// The chosen columns by name, each struct with its chosen fields. The default has none.
 #[derive(Debug, Default)]
@@ -108,6 +108,65 @@ impl StatsColumns {
             return None;
         }
         to_raw_value(&kept).ok()
+    }
+}
+
+/// The table property that gives statistics to no string and no bytes, which may be personal data.
+#[derive(Debug, PartialEq)]
+pub(crate) struct SafeChoice {
+    pub name: &'static str,
+    pub value: String,
+}
+
+impl SafeChoice {
+    /// The choice for a table with this `schemaString`.
+    pub(crate) fn new(schema: &str) -> Self {
+        let mut paths = Vec::new();
+        add_safe_paths(&Declared::parse(schema).unwrap_or_default(), "", &mut paths);
+        paths.truncate(Stats::DEFAULT_COLUMNS);
+        // Other clients take an empty list for a column without a name.
+        if paths.is_empty() {
+            return Self {
+                name: COUNT,
+                value: "0".to_owned(),
+            };
+        }
+        Self {
+            name: NAMES,
+            value: paths.join(","),
+        }
+    }
+
+    /// Whether a table still has this choice, and not one of its owner.
+    pub(crate) fn is_in(&self, properties: &HashMap<String, String>) -> bool {
+        let deciding = if properties.contains_key(NAMES) {
+            NAMES
+        } else {
+            COUNT
+        };
+        deciding == self.name && properties.get(deciding) == Some(&self.value)
+    }
+}
+
+/// Adds the paths of a struct's numbers and times, each after `prefix`.
+fn add_safe_paths(of_struct: &Declared, prefix: &str, paths: &mut Vec<String>) {
+    for field in &of_struct.fields {
+        let name = &field.name;
+        let is_plain = name.starts_with(|c: char| c.is_ascii_alphabetic())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let path = if is_plain {
+            format!("{prefix}{name}")
+        } else {
+            format!("{prefix}`{}`", name.replace('`', "``"))
+        };
+        match field.type_name.as_str() {
+            "struct" => add_safe_paths(field, &format!("{path}."), paths),
+            // Spark refuses a list that names a column of another type.
+            "byte" | "short" | "integer" | "long" | "float" | "double" | "date" | "timestamp"
+            | "timestamp_ntz" => paths.push(path),
+            other if other.starts_with("decimal") => paths.push(path),
+            _ => {}
+        }
     }
 }
 

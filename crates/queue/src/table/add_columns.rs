@@ -7,11 +7,13 @@ use s3mq_rows::Schema;
 use s3mq_seam::random;
 use uuid::Uuid;
 
+use super::access::is_created_by_s3mq;
 use super::commit::Committer;
 use super::open::OpenedTable;
 use super::proposal::{Fixed, Proposal};
 use super::schema::schema_string;
 use super::unsupported::Unsupported;
+use crate::data::stats_columns::SafeChoice;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, commit_of_metadata};
 use crate::log::lake::Lake;
@@ -63,6 +65,12 @@ pub(crate) async fn try_commit_schema(
     let mut metadata = table
         .whole_metadata()
         .map_err(|error| lake.cannot("add columns to", error.to_string()))?;
+    // The new columns get statistics by the rule of a new table, unless the owner has chosen.
+    let earlier = SafeChoice::new(metadata["schemaString"].as_str().unwrap_or_default());
+    if earlier.is_in(&table.metadata.configuration) && is_created_by_s3mq(&table.metadata) {
+        let extended = SafeChoice::new(&schema);
+        metadata["configuration"][extended.name] = extended.value.into();
+    }
     metadata["schemaString"] = schema.into();
     let commit_id = random::id();
     let entry =

@@ -14,6 +14,7 @@ use super::nesting::refuse_inside_table;
 use super::ownership::{IfForeign, refuse_foreign_files};
 use super::schema::{HAS_ROWS, KEY_COLUMN};
 use crate::data::columns::{DATA, PRODUCER, SEQ};
+use crate::data::stats_columns::{self, SafeChoice};
 use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::Lake;
@@ -206,6 +207,10 @@ fn table_properties(lake: &Lake, table_id: Uuid, table: NewTable<'_>) -> Value {
     }
     for (name, value) in &lake.more_properties {
         properties[name] = json!(value);
+    }
+    if properties.get(stats_columns::COUNT).is_none() {
+        let choice = SafeChoice::new(&table.schema_string());
+        properties[choice.name] = json!(choice.value);
     }
     if let NewTable::Rows { key, .. } = table {
         properties[HAS_ROWS] = json!("true");

@@ -89,6 +89,8 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
             };
             let of_each = |bounds: fn(usize) -> Value| Vec::from_iter((0..count).map(bounds));
 
+            assert_eq!(send(5).await, of_each(|id| json!({ "id": id })));
+            choose_stats_columns(&lake, "id,mail").await;
             assert_eq!(
                 send(5).await,
                 of_each(|id| json!({ "id": id, "mail": "ann" }))
@@ -98,7 +100,7 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
             choose_stats_columns(&lake, "id").await;
             assert_eq!(send(1).await, of_each(|id| json!({ "id": id })));
 
-            maintain(&lake, &compacting(6 * count)).await.unwrap();
+            maintain(&lake, &compacting(11 * count)).await.unwrap();
             assert_eq!(latest_bounds(&lake).await, [json!({ "id": 0 })]);
 
             choose_stats_columns(&lake, "mail").await;

@@ -4,6 +4,7 @@
 //! show that it holds test messages. Our code therefore creates the client's table with a property
 //! that marks it, and the client writes to no other table.
 
+use crate::data::stats_columns;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::options::ProducerOptions;
@@ -13,9 +14,6 @@ use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open;
 use crate::table::ownership::IfForeign;
 
-/// The table property with the number of columns that get statistics.
-const INDEXED_COLUMNS: &str = "delta.dataSkippingNumIndexedCols";
-
 #[doc(hidden)]
 impl Queue {
     /// Marks the table that this queue creates as one for the deltalake client.
@@ -24,7 +22,7 @@ impl Queue {
         self.lake.more_properties = vec![
             (CLIENT, DELTALAKE.to_owned()),
             // No consumer uses statistics, and they would make each checkpoint larger.
-            (INDEXED_COLUMNS, "0".to_owned()),
+            (stats_columns::COUNT, "0".to_owned()),
         ];
         self
     }
