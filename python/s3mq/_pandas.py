@@ -1,12 +1,15 @@
 """Refusing the columns of pandas that pyarrow would change as it exports them.
 
 For a column of Python objects, pyarrow guesses one type and casts all values to it. A datetime that follows a date
-loses its time, and one with a zone that follows one without is shifted. The exported data has no trace of that.
+loses its time, one with a zone that follows one without is shifted, and a boolean among numbers becomes a number. The
+exported data has no trace of that.
 """
 
 import sys
+from collections.abc import Iterable
 from datetime import UTC, date, datetime
 from importlib import import_module
+from itertools import chain
 from typing import Any
 
 from ._errors import InvalidError
@@ -45,9 +48,26 @@ def _check_column(pandas: Any, name: object, column: Any) -> None:
         values = exported.to_pylist() if may_differ else []
     except (ValueError, TypeError, OverflowError, NotImplementedError) as error:
         raise InvalidError(f"the column {name} has no Arrow form ({error}); {advice}") from error
+    if _has_boolean_as_number(column.to_numpy(), exported.type):
+        raise InvalidError(f"in the column {name}, pyarrow would turn a boolean into a number; {advice}")
     for seen, value in zip(column, values, strict=False):
         if not _is_same(seen, value):
             raise InvalidError(f"in the column {name}, pyarrow would turn {seen!s:.80} into {value!s:.80}; {advice}")
+
+
+def _has_boolean_as_number(values: Iterable[Any], kind: Any) -> bool:
+    """Whether one of the values has a boolean where its Arrow type has a number."""
+    numpy, types = import_module("numpy"), import_module("pyarrow").types
+    if types.is_struct(kind):
+        structs = [value for value in values if isinstance(value, dict)]
+        return any(_has_boolean_as_number([one.get(field.name) for one in structs], field.type) for field in kind)
+    if types.is_list(kind):
+        lists = [value for value in values if isinstance(value, Iterable)]
+        # Arrays of numbers may be large, and hold no boolean.
+        others = [one for one in lists if not isinstance(one, numpy.ndarray) or one.dtype.kind not in "iuf"]
+        return _has_boolean_as_number(chain.from_iterable(others), kind.value_type)
+    is_number = types.is_floating(kind) or types.is_integer(kind)
+    return is_number and not {bool, numpy.bool_}.isdisjoint(map(type, values))
 
 
 def _is_same(seen: Any, exported: Any) -> bool:

@@ -370,6 +370,23 @@ def test_a_column_of_mixed_types_is_refused_like_any_misfit(queue: s3mq.Queue, m
         producer.send_batch(pd.DataFrame({"customer": "a", "cents": mixed}))
 
 
+@pytest.mark.parametrize(
+    ("values", "kind"),
+    [
+        ([2.5, True, False], pa.float64()),
+        ([2.5, np.True_], pa.float64()),
+        ([[2.5], None, [True]], pa.list_(pa.float64())),
+        ([{"y": 2.5}, None, {"y": False}], pa.struct({"y": pa.float64()})),
+    ],
+)
+def test_a_boolean_among_the_numbers_of_pandas_is_refused(queue: s3mq.Queue, values, kind) -> None:
+    with queue.producer(schema=pa.schema({"x": kind})) as producer:
+        with pytest.raises(s3mq.InvalidError, match="nothing was sent"):
+            producer.send_batch(pd.DataFrame({"x": values}))
+        producer.send_batch(pd.DataFrame({"x": values}).head(1))
+    assert producer.committed == 1
+
+
 def test_a_frame_of_pandas_is_converted_by_value(store: Store, queue: s3mq.Queue) -> None:
     frame = pd.DataFrame(
         {
