@@ -4,10 +4,10 @@
 //! producer that has rivals names its interval in its log entries. It joins once the log shows so
 //! many steady rivals with the same interval that [`group_commit_pays`].
 //!
-//! A member leaves if it is no longer steady, if its commits are shared by too few producers, or if
-//! its leaders are late although the store is quick. It then has to be steady for four times as long
-//! before it joins again, up to a limit, so the choice doesn't flap. All times are taken from the
-//! producer's own clock.
+//! A member leaves if it is no longer steady, if its commits are shared by too few producers, if its
+//! LISTs fail or are slow, or if its leaders are late although the store is quick. It then has to be
+//! steady for four times as long before it joins again, up to a limit, so the choice doesn't flap.
+//! All times are taken from the producer's own clock.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -44,7 +44,8 @@ const MAX_STRIKES_OF_GAP: f64 = 2.0;
 const IDLE_INTERVALS: f64 = 10.0;
 
 /// A commit that too few producers share raises a member's doubt by 1. A late leader raises it
-/// by 2, and recurs if the clocks differ. The doubt decays by this factor with each commit.
+/// by 2, and recurs if the clocks differ. A failed LIST raises it by 3. The doubt decays by this
+/// factor with each commit.
 const DOUBT_DECAY: f64 = 0.8;
 /// This limit is passed by eight such commits in a row, or by three after a late leader.
 const MAX_DOUBT: f64 = 4.0;
@@ -271,9 +272,14 @@ impl Membership {
         } else {
             state.doubt += 1.0;
         }
-        if state.doubt > MAX_DOUBT {
-            state.start_over(Instant::now());
-        }
+        state.leave_if_in_doubt();
+    }
+
+    /// Notes that a LIST of the group's files has failed, or was too slow.
+    pub(super) fn list_failed(&self) {
+        let state = &mut *self.state.lock();
+        state.doubt += 3.0;
+        state.leave_if_in_doubt();
     }
 
     /// How long a member waits for its leader, if one of its own PUTs takes `put_time`.
@@ -311,6 +317,12 @@ impl Membership {
 }
 
 impl State {
+    fn leave_if_in_doubt(&mut self) {
+        if self.doubt > MAX_DOUBT {
+            self.start_over(Instant::now());
+        }
+    }
+
     /// Leaves the group, if the producer is a member, and begins a new steady time.
     fn start_over(&mut self, now: Instant) {
         self.pace = Some(Pace::beginning_at(now));

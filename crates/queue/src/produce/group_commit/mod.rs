@@ -37,7 +37,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use s3mq_seam::random;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use self::gather::FileGatherer;
@@ -63,6 +63,10 @@ const MAX_VERSIONS_AGO: u64 = 8;
 
 /// How long a producer waits for the leader to commit its file at most, in commit intervals.
 const LEADER_TIMEOUT_INTERVALS: u32 = 3;
+
+/// A leader that has joined by itself waits at least this long for a LIST, since a LIST may take
+/// much longer than a PUT.
+const MIN_LIST_PATIENCE: Duration = Duration::from_millis(500);
 
 /// The latest version that a producer knows of. Its next file is announced with this version.
 #[derive(Clone, Debug)]
@@ -477,7 +481,19 @@ impl GroupCommit {
     ) -> Result<(), CoreError> {
         self.hints = None;
         let versions = self.gathered_versions();
-        self.gatherer.gather(own, versions, longest_wait).await?;
+        let gathering = self.gatherer.gather(own, versions, longest_wait);
+        if let Some(membership) = &self.membership {
+            // A producer needs no LIST outside the group, so joining must not make it depend on one.
+            let patience = membership.patience(self.put_time).max(MIN_LIST_PATIENCE);
+            let gathered = timeout(longest_wait + patience, gathering).await;
+            if !matches!(gathered, Ok(Ok(()))) {
+                tracing::debug!(?gathered, "committing without a LIST of the group's files");
+                membership.list_failed();
+                return Ok(());
+            }
+        } else {
+            gathering.await?;
+        }
         self.take_gathered().await;
         Ok(())
     }
@@ -539,7 +555,7 @@ impl GroupCommit {
             // Wait for the notification, since a GET could delay the leader's PUT if the commit is
             // late.
             let named = hints.wait_for_version(self.tip.get().version + 1, drop);
-            let _ = tokio::time::timeout(self.interval, named).await;
+            let _ = timeout(self.interval, named).await;
         }
     }
 

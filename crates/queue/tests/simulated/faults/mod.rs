@@ -4,6 +4,7 @@
 mod catch_up;
 mod commits;
 mod discovery;
+mod groups;
 mod overwrites;
 mod preflight;
 mod proxy;
