@@ -240,8 +240,8 @@ class BaseConsumer(Closable):
 class Confirmation:
     """The future of a message's commit. Wait for it with `result` or `await`.
 
-    You may also drop it, since `flush` and `close` raise the commit's error too. After an error, the message may still
-    have been committed, once, if the store's answer was lost.
+    You may also drop it, since `flush` and `close` raise the commit's error too. If the error is `in_doubt`, the
+    message may still have been committed, once.
     """
 
     __slots__ = ("_added", "_callbacks", "_commit")

@@ -2,7 +2,15 @@
 
 
 class Error(Exception):
-    """The base of all s3mq errors. It is raised directly when no subclass fits, as for a refused request."""
+    """The base of all s3mq errors. It is raised directly when no subclass fits, as for a refused request.
+
+    `in_doubt` says whether a failed message of a producer may be committed all the same, so that sending it again could
+    make a duplicate.
+    """
+
+    def __init__(self, message: str = "", in_doubt: bool = False) -> None:
+        super().__init__(message)
+        self.in_doubt = in_doubt
 
 
 class InvalidError(Error, ValueError):

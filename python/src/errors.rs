@@ -19,7 +19,7 @@ import_exception!(s3mq._errors, ForkError);
 /// Converts a queue's error to a Python exception. This needs no GIL, because PyO3 creates the
 /// exception object lazily.
 pub(crate) fn exception(error: s3mq_queue::Error) -> PyErr {
-    let new: fn(String) -> PyErr = match error.kind() {
+    let new: fn((String, bool)) -> PyErr = match error.kind() {
         ErrorKind::Invalid => InvalidError::new_err,
         ErrorKind::Credentials => CredentialsError::new_err,
         ErrorKind::Unavailable => UnavailableError::new_err,
@@ -32,7 +32,7 @@ pub(crate) fn exception(error: s3mq_queue::Error) -> PyErr {
         ErrorKind::Closed => ClosedError::new_err,
         _ => Error::new_err,
     };
-    new(error.to_string())
+    new((error.to_string(), error.is_in_doubt()))
 }
 
 /// Words a remedy in terms of the Python package's options.

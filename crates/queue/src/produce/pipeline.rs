@@ -5,7 +5,7 @@
 //! commits get larger, not more numerous.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, OptionFuture, try_join};
@@ -48,6 +48,8 @@ pub(super) struct Pipeline {
     pub totals: watch::Sender<Appended>,
     pub on_commit: Box<dyn Fn(EpochProgress) + Send + Sync>,
     pub has_collided: Arc<AtomicBool>,
+    /// The value of `Producer::offered_until`.
+    pub offered_until: Arc<AtomicU64>,
     /// The version that data files are announced after; `None` if group commit is turned off.
     pub announced_after: Option<KnownTip>,
     /// The sequence number after the last message whose file was announced at its upload.
@@ -197,6 +199,10 @@ impl Pipeline {
         let unannounced = stored.iter().filter(|file| !is_announced(file)).count();
         self.committing
             .send_modify(|batches| *batches += unannounced as u64);
+        if let Some(last) = stored.last() {
+            let end = last.origin.first_seq + last.origin.rows;
+            self.offered_until.fetch_max(end, Relaxed);
+        }
         files.committing = stored.clone();
         let anchor = self.options.anchor.clone();
         Ok(Box::pin(async move {
@@ -263,6 +269,7 @@ impl Pipeline {
         {
             naming = FileNaming::Announced(tip.get());
             self.announced_until = first_seq + batch.len() as u64;
+            self.offered_until.fetch_max(self.announced_until, Relaxed);
         }
         files.uploads.push_back(Box::pin(async move {
             let encoders = take_encoders(encoder, encoder_count).await;

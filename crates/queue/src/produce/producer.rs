@@ -1,7 +1,7 @@
 //! The handle of a producer: it checks and numbers batches, and hands them to its pipeline.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use s3mq_clock::Anchor;
@@ -39,6 +39,7 @@ pub(crate) struct Producer {
     committed: watch::Receiver<u64>,
     totals: watch::Receiver<Appended>,
     has_collided: Arc<AtomicBool>,
+    offered_until: Arc<AtomicU64>,
     /// The pipeline's task. Once a call has returned the pipeline's error, this holds the error's
     /// text for later calls.
     pipeline: Result<JoinHandle<Result<Appended, CoreError>>, String>,
@@ -90,6 +91,7 @@ impl Producer {
             totals: watch::Sender::default(),
             on_commit: Box::new(on_commit),
             has_collided: Arc::default(),
+            offered_until: Arc::default(),
             announced_after: group.as_ref().map(GroupCommit::known_tip),
             announced_until: 0,
             appended: Appended::default(),
@@ -105,6 +107,7 @@ impl Producer {
 
         let committed = pipeline.committed.subscribe();
         let has_collided = pipeline.has_collided.clone();
+        let offered_until = pipeline.offered_until.clone();
         let totals = pipeline.totals.subscribe();
         let pipeline = s3mq_seam::spawn(pipeline.run(FileCommitter { committer, group }, incoming));
         Self {
@@ -118,6 +121,7 @@ impl Producer {
             committed,
             totals,
             has_collided,
+            offered_until,
             pipeline: Ok(pipeline),
         }
     }
@@ -125,6 +129,12 @@ impl Producer {
     /// The flag that is set whenever a commit has lost a version to another producer.
     pub(crate) fn collision_flag(&self) -> Arc<AtomicBool> {
         self.has_collided.clone()
+    }
+
+    /// How many of the epoch's messages were offered for a commit, in a log entry or in a file that
+    /// a group's leader may commit. After a failure, no later message can be in the table.
+    pub(crate) fn offered_until(&self) -> Arc<AtomicU64> {
+        self.offered_until.clone()
     }
 
     /// The producer's id and its epoch.

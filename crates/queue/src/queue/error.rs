@@ -32,6 +32,7 @@ pub struct Error {
     remedy: Option<Remedy>,
     loss: Option<Loss>,
     row: Option<usize>,
+    is_in_doubt: bool,
     message: String,
     source: Option<Arc<dyn std::error::Error + Send + Sync>>,
     /// The private error from which this error was derived.
@@ -61,6 +62,20 @@ impl Error {
     /// The error's source is then a [`RowError`], which names the field.
     pub fn row(&self) -> Option<usize> {
         self.row
+    }
+
+    /// Whether a message that this error of a [`QueueProducer`](crate::QueueProducer) concerns may
+    /// be committed all the same, so that sending it again could make a duplicate. The error of a
+    /// [`Confirmation`](crate::Confirmation) tells that for its own messages.
+    pub fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt
+    }
+
+    pub(super) fn with_doubt(self, is_in_doubt: bool) -> Self {
+        Self {
+            is_in_doubt,
+            ..self
+        }
     }
 
     /// Attributes the error to the row with this index, in a call with `count` rows.
@@ -108,6 +123,7 @@ impl Error {
             remedy: None,
             loss: None,
             row: None,
+            is_in_doubt: false,
             message: message.into(),
             source: None,
             core: None,

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::sync::SetOnce;
@@ -25,11 +26,15 @@ pub(super) struct Batches {
     epoch_messages: u64,
     /// The current epoch's last known commit, or the version after which the epoch began.
     progress: EpochProgress,
+    /// The current epoch's `Producer::offered_until`.
+    pub offered_until: Arc<AtomicU64>,
     /// Messages that were confirmed.
     pub committed: u64,
     /// Confirmed messages that came before the first failure.
     pub committed_first: u64,
     pub failed: u64,
+    /// The number of failed messages up to the last one that may be committed all the same.
+    pub in_doubt_until: u64,
     pub last_error: Option<Error>,
 }
 
@@ -151,12 +156,20 @@ impl Batches {
 
     fn fail_first(&mut self, count: usize, error: &Error) {
         for _ in 0..count {
+            let offered_until = self.offered_until.load(Relaxed);
+            let oldest = self.appended.front();
+            let is_in_doubt = oldest.is_some_and(|closed| closed.end <= offered_until);
             let Some(closed) = self.pop_oldest() else {
                 break;
             };
             self.failed += closed.messages;
+            if is_in_doubt {
+                self.in_doubt_until = self.failed;
+            }
             self.last_error = Some(error.clone());
-            let _ = closed.outcome.set(Err(error.clone()));
+            let _ = closed
+                .outcome
+                .set(Err(error.clone().with_doubt(is_in_doubt)));
         }
     }
 

@@ -9,9 +9,9 @@ use crate::queue::Error;
 /// A handle for awaiting the commit of a sent message. You may also drop it, since
 /// [`QueueProducer::flush`] and [`QueueProducer::close`] report every failure too.
 ///
-/// After an error, the message may still have been committed, if the store's answer was lost. It is
-/// then in the table only once, and before all later messages of this producer. The confirmation
-/// stays failed.
+/// After an error that [is in doubt](Error::is_in_doubt), the message may still have been committed.
+/// It is then in the table only once, and before all later messages of this producer. The
+/// confirmation stays failed.
 ///
 /// [`QueueProducer::flush`]: crate::QueueProducer::flush
 /// [`QueueProducer::close`]: crate::QueueProducer::close
@@ -56,11 +56,15 @@ impl Confirmation {
     /// # Ok(()) }
     /// ```
     pub async fn version(&self) -> Result<u64, Error> {
-        let version = self.outcome.wait().await;
-        for outcome in &self.earlier {
-            outcome.wait().await.clone()?;
+        let mut version = self.outcome.wait().await.clone();
+        let mut is_in_doubt = version.as_ref().is_err_and(Error::is_in_doubt);
+        for outcome in self.earlier.iter().rev() {
+            if let Err(error) = outcome.wait().await {
+                is_in_doubt |= error.is_in_doubt();
+                version = Err(error.clone());
+            }
         }
-        version.clone()
+        version.map_err(|error| error.with_doubt(is_in_doubt))
     }
 
     /// Combines this confirmation with a `later` one. The result fails if either fails, and has the

@@ -166,10 +166,8 @@ struct TaskGuard {
 impl Drop for TaskGuard {
     fn drop(&mut self) {
         if !self.shared.outcome.initialized() {
-            self.shared.end(Err(Error::new(
-                ErrorKind::Closed,
-                "the producer has panicked, or its runtime has ended",
-            )));
+            self.shared
+                .abort("the producer has panicked, or its runtime has ended");
         }
     }
 }
@@ -375,7 +373,7 @@ impl QueueProducer {
         if let Some(ended) = self.shared.outcome.get()
             && state.abandoned > 0
         {
-            return ended.clone();
+            return state.with_doubt(ended);
         }
         state.reported = state.closed.failed;
         state.failures_after(reported)
@@ -395,7 +393,8 @@ impl QueueProducer {
     /// ```
     pub async fn close(&self) -> Result<(), Error> {
         self.shared.close();
-        self.shared.outcome.wait().await.clone()
+        let outcome = self.shared.outcome.wait().await;
+        self.shared.state.lock().with_doubt(outcome)
     }
 
     /// Sets a deadline, `time` from now, after which `close` stops waiting for a checkpoint or a
@@ -410,7 +409,7 @@ impl QueueProducer {
     pub async fn failed(&self) -> Error {
         match self.shared.outcome.wait().await {
             Ok(()) => Error::new(ErrorKind::Closed, "the producer is closed"),
-            Err(error) => error.clone(),
+            Err(error) => error.clone().with_doubt(false),
         }
     }
 
@@ -466,6 +465,13 @@ impl Shared {
         let was_closed = self.state.lock().close();
         self.changed.notify_one();
         was_closed
+    }
+
+    /// Fails all pending messages without waiting for the pipeline, which may still commit any
+    /// batch that it has.
+    fn abort(&self, reason: &str) {
+        self.state.lock().closed.offered_until = Arc::new(AtomicU64::new(u64::MAX));
+        self.end(Err(Error::new(ErrorKind::Closed, reason)));
     }
 
     /// Stops accepting messages, and records the task's outcome. If the outcome is an error, all

@@ -177,13 +177,22 @@ impl State {
         }
     }
 
+    /// Notes in the producer's final outcome whether any failed message is in doubt.
+    pub(super) fn with_doubt(&self, outcome: &Result<(), Error>) -> Result<(), Error> {
+        let is_in_doubt = self.closed.in_doubt_until > 0;
+        outcome
+            .clone()
+            .map_err(|error| error.with_doubt(is_in_doubt))
+    }
+
     /// Fails if more than `reported` messages have failed.
     pub(super) fn failures_after(&self, reported: u64) -> Result<(), Error> {
         let unreported = self.closed.failed.saturating_sub(reported);
         if unreported > 0
             && let Some(error) = &self.closed.last_error
         {
-            return Err(error.clone().for_messages(unreported));
+            let error = error.clone().for_messages(unreported);
+            return Err(error.with_doubt(self.closed.in_doubt_until > reported));
         }
         Ok(())
     }

@@ -147,6 +147,7 @@ impl Shared {
         if !self.rules.is_in_group {
             self.state.lock().batcher.has_collided = producer.collision_flag();
         }
+        self.state.lock().closed.offered_until = producer.offered_until();
         let _ = self.epoch.started.set(StartedEpoch {
             epoch: producer.epoch(),
             far_enough: far_enough.clone(),

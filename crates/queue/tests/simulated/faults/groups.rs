@@ -6,7 +6,7 @@ use futures::future::join_all;
 use s3mq_queue::QueueProducer;
 use tokio::time::{Instant, sleep};
 
-use super::Faulty;
+use super::{Faulty, rule};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
@@ -44,8 +44,8 @@ async fn members_commit_alone_while_listings_fail_or_are_slow() {
         "action = 'status'\nstatus = 403",
         "action = 'delay'\ndelay_ms = 14000",
     ] {
-        let rule = format!("[[rule]]\nmethod = 'LIST'\nafter = 2\n{fault}");
-        let faulty = Faulty::new(&rule, Duration::from_secs(20)).await;
+        let listings = format!("[[rule]]\nmethod = 'LIST'\nafter = 2\n{fault}");
+        let faulty = Faulty::new(&listings, Duration::from_secs(20)).await;
         let mut producers = Vec::new();
         for _ in 0..4 {
             let builder = faulty.queue.producer().commit_interval(INTERVAL);
@@ -59,5 +59,32 @@ async fn members_commit_alone_while_listings_fail_or_are_slow() {
         for one in sent {
             assert!(one.longest_wait < 4 * INTERVAL, "{fault}: {one:?}");
         }
+    }
+}
+
+#[s3mq_testkit::test]
+async fn an_error_is_in_doubt_only_if_its_message_was_offered_for_a_commit() {
+    for (refused_key, is_in_group, is_in_doubt) in [
+        ("*.parquet", false, false),
+        ("*.parquet", true, true),
+        ("*01.json", false, true),
+    ] {
+        let refusal = rule(
+            "PUT",
+            refused_key,
+            "action = 'apply-then-status'\nstatus = 403",
+        );
+        let blindness = rule("GET", "*01.json", "action = 'status'\nstatus = 403");
+        let faulty = Faulty::new(&(refusal + &blindness), Duration::from_secs(5)).await;
+        let builder = faulty.queue.producer().group_commit(is_in_group);
+        let producer = builder.open().await.unwrap();
+
+        let error = producer.send("paid").await.unwrap().await.unwrap_err();
+
+        assert_eq!(error.is_in_doubt(), is_in_doubt, "{error}");
+        let closed = producer.close().await.unwrap_err();
+        assert_eq!(closed.is_in_doubt(), is_in_doubt, "{error}");
+        let refused = producer.send("shipped").await.unwrap_err();
+        assert!(!refused.is_in_doubt(), "{error}");
     }
 }
