@@ -61,6 +61,7 @@ mod surroundings;
 mod sweep;
 mod tables;
 mod terminal;
+mod unsent;
 mod usage;
 mod user_files;
 mod values;

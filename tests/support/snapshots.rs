@@ -22,6 +22,7 @@ pub(crate) fn redacted(text: &str) -> String {
     static VARYING: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         let patterns = [
             (r"/[^\s`'=]*\.tmp[[:alnum:]]{6}", "[TEMP]"),
+            (r"\S*s3mq-unsent-[[:alnum:]]{6}", "[UNSENT]"),
             (r"(127\.0\.0\.\d+|localhost|\[::1\]):\d{5}", "$1:[PORT]"),
             (
                 r"[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}",

@@ -63,6 +63,25 @@ impl Stream {
         metadata.is_file().then_some(&self.0)
     }
 
+    /// Waits until a read wouldn't block. Returns false instead once `stop` is readable, or its
+    /// other end is closed.
+    #[allow(unsafe_code, reason = "rustix is built without poll")]
+    pub fn wait_for_input(&self, stop: BorrowedFd<'_>) -> io::Result<bool> {
+        let mut wanted = [stop, self.0.as_fd()].map(|fd| libc::pollfd {
+            fd: fd.as_raw_fd(),
+            events: libc::POLLIN,
+            revents: 0,
+        });
+        // SAFETY: `wanted` has two valid entries.
+        while unsafe { libc::poll(wanted.as_mut_ptr(), 2, -1) } == -1 {
+            let error = io::Error::last_os_error();
+            if error.kind() != io::ErrorKind::Interrupted {
+                return Err(error);
+            }
+        }
+        Ok(wanted[0].revents == 0)
+    }
+
     /// Retries a read or write after `EINTR`, and after `EAGAIN` once `poll` reports `events`.
     #[allow(unsafe_code, reason = "rustix is built without poll")]
     fn when_ready(

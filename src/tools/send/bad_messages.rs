@@ -6,6 +6,7 @@ use std::error::Error as _;
 use s3mq_queue::rows::{RowBuilder, RowError};
 use s3mq_queue::{Error, QueueProducer};
 
+use super::unsent::ChunkMessages;
 use crate::base::input::LineDoubt;
 
 /// A message in a chunk of input.
@@ -34,44 +35,34 @@ impl BadMessage {
     }
 }
 
-/// Sends the messages whose indexes are in `unsent`, until the producer refuses a row.
-///
-/// Returns `None` if all of them were sent; the caller must then ignore `unsent`. Otherwise returns
-/// the refused row, and leaves in `unsent` the messages that weren't sent. These include the
-/// refused row, and may include rows before it.
+/// Sends the chunk's unsent messages that precede the index `end`, until the producer refuses a
+/// row. Returns that row, or `None` if all were sent. Rows before a refused one may stay unsent.
 pub(super) async fn send_until_refused(
     producer: &QueueProducer,
-    messages: &[InputMessage<'_>],
-    unsent: &mut Vec<usize>,
+    chunk: &mut ChunkMessages<'_, '_>,
+    end: usize,
 ) -> Result<Option<BadMessage>, Error> {
-    let nth_unsent = |n: usize| {
-        let message = &messages[unsent[n]];
-        (message.key.as_deref(), message.data)
-    };
+    loop {
+        let wanted = chunk.unsent_before(end);
+        if wanted.is_empty() {
+            return Ok(None);
+        }
+        let messages = wanted.iter().map(|&index| {
+            let message = &chunk.all[index];
+            (message.key.as_deref(), message.data)
+        });
 
-    // Without a schema there are no rows to refuse, so one call sends everything.
-    if producer.schema().is_none() {
-        let all = (0..unsent.len()).map(nth_unsent);
-        producer.send_all(all).await?;
-        return Ok(None);
-    }
-
-    let mut sent = 0;
-    while sent < unsent.len() {
-        let remaining = (sent..unsent.len()).map(nth_unsent);
-        let result = producer.send_some(remaining).await;
-        match result {
-            Ok((count, _confirmation)) => sent += count,
-            Err(error) => {
-                let Some(refused) = refused_row(&error, &unsent[sent..]) else {
-                    return Err(error);
-                };
-                unsent.drain(..sent);
-                return Ok(Some(refused));
-            }
+        // Without a schema there are no rows to refuse, so one call sends everything.
+        let sent = if producer.schema().is_none() {
+            producer.send_all(messages).await.map(|_| wanted.len())
+        } else {
+            producer.send_some(messages).await.map(|(count, _)| count)
+        };
+        match sent {
+            Ok(count) => drop(chunk.unsent.drain(..count)),
+            Err(error) => return refused_row(&error, wanted).map(Some).ok_or(error),
         }
     }
-    Ok(None)
 }
 
 /// Returns the row that caused `error`, or `None` if the error isn't about a row. `attempted` has

@@ -6,12 +6,14 @@ mod bad_messages;
 mod rejected;
 mod sender;
 mod stdin;
+mod unsent;
 
 use std::path::PathBuf;
 
 use tokio_util::sync::CancellationToken;
 
 use self::sender::{SendError, Sender};
+use self::unsent::Unsent;
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::base::exit::{Failure, interrupted};
 use crate::base::input::PayloadFormat;
@@ -69,6 +71,8 @@ pub(crate) struct SendOptions {
 /// The counts of committed messages, and of input lines that were blank or rejected.
 pub(crate) struct SendSummary {
     messages: u64,
+    /// How many more messages may be committed, after a failure.
+    in_doubt: u64,
     pub(crate) blank_lines: u64,
     /// The number of rejected lines; `None` without `--rejected`.
     rejected_lines: Option<u64>,
@@ -77,7 +81,11 @@ pub(crate) struct SendSummary {
 impl SendSummary {
     /// The number of committed messages, followed by the number of rejected lines.
     pub(crate) fn counts(&self) -> String {
-        let messages = grouped(self.messages);
+        let mut messages = grouped(self.messages);
+        if self.in_doubt > 0 {
+            let most = grouped(self.messages + self.in_doubt);
+            messages = format!("at least {messages}, at most {most}");
+        }
         match self.rejected_lines {
             Some(lines) => format!("{messages}, lines rejected: {}", grouped(lines)),
             None => messages,
@@ -95,7 +103,7 @@ impl SendOptions {
 
 /// Commits all of standard input. If the input is bad or `stop` is cancelled, commits the messages
 /// up to that point and then fails. The error includes the number of committed messages, unless the
-/// table couldn't be opened or is broken.
+/// table couldn't be opened or is broken. It also names the file with the rest of a pipe's messages.
 pub(crate) async fn send(
     queue: &Queue,
     options: &SendOptions,
@@ -116,33 +124,45 @@ pub(crate) async fn send(
     let builder = prepared?;
 
     let mut sender = Sender::new(queue, options, schema, builder, stop);
-    let result = run_with_grace(STOP_GRACE, stop, sender.run()).await;
+    let mut unsent = Unsent::new(options);
+    let result = run_with_grace(STOP_GRACE, stop, sender.run(&mut unsent)).await;
 
-    let summary = sender.summary();
-    let exact_counts = summary.counts();
-    // After a failure of the store, the count is a lower bound, because a commit that got no
-    // response may still have succeeded.
-    let minimum_counts = format!("at least {exact_counts}");
-    let failure = match result {
+    let mut has_counts = true;
+    let mut failure = match result {
         // A signal may also have killed the process that wrote the input, and the end of the input
         // may have been noticed first. That still counts as an interruption.
-        Some(Ok(()) | Err(SendError::Input(_))) if stop.is_cancelled() => {
-            with_counts(interrupted(), &exact_counts)
-        }
-        Some(Ok(())) => return Ok(summary),
-        Some(Err(SendError::Input(failure))) => with_counts(failure, &exact_counts),
+        Some(Ok(()) | Err(SendError::Input(_))) if stop.is_cancelled() => interrupted(),
+        Some(Ok(())) => return Ok(sender.summary()),
+        Some(Err(SendError::Input(failure))) => failure,
         Some(Err(SendError::Queue(error))) => {
-            if sender.has_producer() && error.kind() != ErrorKind::Broken {
-                with_counts(error.into(), &minimum_counts)
-            } else {
-                error.into()
-            }
+            has_counts = sender.has_producer() && error.kind() != ErrorKind::Broken;
+            error.into()
         }
-        None => {
-            let failure = Failure::runtime("interrupted, and the store didn't finish in time");
-            with_counts(failure, &minimum_counts)
-        }
+        None => Failure::runtime("interrupted, and the store didn't finish in time"),
     };
+
+    let unconfirmed = sender.give_up();
+    let in_doubt = unconfirmed.in_doubt;
+    if has_counts {
+        let summary = SendSummary {
+            in_doubt,
+            ..sender.summary()
+        };
+        failure.message += &format!(" (messages committed: {})", summary.counts());
+    }
+    match sender.save_rest(unconfirmed, unsent).await {
+        Ok(None) => {}
+        Ok(Some(path)) => {
+            failure.message += &format!(
+                "; send the rest of what was read from {} (possible duplicates at its start: {})",
+                path.display(),
+                grouped(in_doubt)
+            );
+        }
+        Err(error) => {
+            failure.message += &format!("; the rest of what was read couldn't be saved: {error}");
+        }
+    }
     Err(mark_if_interrupted(failure, stop))
 }
 
@@ -174,10 +194,4 @@ fn producer_builder(
         builder = builder.key(column);
     }
     builder
-}
-
-/// Adds to a failure's message how many messages are committed.
-fn with_counts(failure: Failure, counts: &str) -> Failure {
-    let message = format!("{} (messages committed: {counts})", failure.message);
-    Failure { message, ..failure }
 }

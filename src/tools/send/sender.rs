@@ -2,21 +2,24 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use s3mq_system::Stream;
+use futures::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 
 use super::bad_messages::{BadMessage, InputMessage, check_row, find_bad_rows, send_until_refused};
 use super::rejected::{RejectedFile, Rejection};
-use super::stdin::{Chunks, read_chunks};
+use super::stdin::Input;
+use super::unsent::{ChunkMessages, Unsent};
 use super::{SendOptions, SendSummary};
 use crate::base::exit::{Failure, interrupted};
 use crate::base::input::{
     LineDoubt, MAX_MESSAGE_BYTES, PayloadFormat, Splitter, split_quoted_field,
 };
 use crate::console::terminal::eprint_warning;
+use s3mq_queue::command::Unconfirmed;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
 
@@ -54,6 +57,8 @@ impl From<Error> for SendError {
 pub(super) struct Sender<'a> {
     options: &'a SendOptions,
     stop: &'a CancellationToken,
+    /// `None` until the input is read.
+    input: Option<Input>,
     splitter: Splitter,
     queue: &'a Queue,
     /// The schema for a new table, until the first row has been checked against it.
@@ -82,6 +87,7 @@ impl<'a> Sender<'a> {
         Self {
             options,
             stop,
+            input: None,
             splitter,
             queue,
             schema,
@@ -92,8 +98,9 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Sends the input and closes the producer.
-    pub(super) async fn run(&mut self) -> Result<(), SendError> {
+    /// Sends the input and closes the producer. After a failure, or if the call is cancelled,
+    /// `unsent` has the messages that were split off but not sent.
+    pub(super) async fn run(&mut self, unsent: &mut Unsent<'_>) -> Result<(), SendError> {
         if self.options.format == PayloadFormat::Csv && self.has_typed_rows().await? {
             return Err(SendError::Input(Failure::usage(
                 "--format csv can't be sent to a queue of typed rows; convert each row to a line \
@@ -102,7 +109,10 @@ impl<'a> Sender<'a> {
         }
         self.open_rejected_file().await?;
 
-        let result = self.send_input().await;
+        let result = self.send_input(unsent).await;
+        if let Some(input) = &mut self.input {
+            input.stop();
+        }
         let must_close = match &result {
             // Closing opens the producer if necessary, so an empty input creates the table too.
             Ok(()) => true,
@@ -120,9 +130,35 @@ impl<'a> Sender<'a> {
         let producer = self.producer.as_ref();
         SendSummary {
             messages: producer.map_or(0, QueueProducer::committed_messages),
+            in_doubt: 0,
             blank_lines: self.splitter.blank_lines(),
             rejected_lines: self.rejected.as_ref().map(|file| file.lines),
         }
+    }
+
+    /// Ends the producer after a failure, and returns the messages that it hasn't confirmed.
+    pub(super) fn give_up(&self) -> Unconfirmed {
+        let producer = self.producer.as_ref();
+        producer.map(QueueProducer::give_up).unwrap_or_default()
+    }
+
+    /// Saves all whole messages that were taken from a pipe and aren't known to be committed.
+    /// Returns their file, if there are any.
+    pub(super) async fn save_rest(
+        self,
+        unconfirmed: Unconfirmed,
+        mut unsent: Unsent<'_>,
+    ) -> io::Result<Option<PathBuf>> {
+        let Some(mut input) = self.input.filter(|input| !input.is_file) else {
+            return Ok(None);
+        };
+        let read_ahead = input.drain().await;
+        // A signal may have killed the writer in the middle of its last line.
+        let has_ended = input.has_ended && !self.stop.is_cancelled();
+        unsent
+            .bytes
+            .extend(self.splitter.into_rest(&read_ahead, has_ended));
+        unsent.save(unconfirmed)
     }
 
     pub(super) fn has_producer(&self) -> bool {
@@ -173,16 +209,16 @@ impl<'a> Sender<'a> {
     }
 
     /// Sends standard input to its end, chunk by chunk.
-    async fn send_input(&mut self) -> Result<(), SendError> {
-        let stdin = Stream::input().map_err(SendError::bad_input)?;
-        let is_file = stdin.regular_file().is_some();
-        let mut chunks = read_chunks(stdin, self.options.format);
+    async fn send_input(&mut self, unsent: &mut Unsent<'_>) -> Result<(), SendError> {
+        let input = Input::start(self.options.format).map_err(SendError::bad_input)?;
+        let is_file = input.is_file;
+        self.input = Some(input);
         loop {
-            let chunk = self.next_chunk(&mut chunks).await?;
+            let chunk = self.next_chunk().await?;
             if chunk.is_empty() {
                 break;
             }
-            self.send_chunk(&chunk).await?;
+            self.send_chunk(&chunk, unsent).await?;
         }
 
         // Ctrl-C also kills the process that writes to our pipe, maybe in the middle of a line. We
@@ -199,7 +235,7 @@ impl<'a> Sender<'a> {
         }
 
         // An empty chunk makes the splitter hand over a last line that has no line feed.
-        self.send_chunk(&[]).await?;
+        self.send_chunk(&[], unsent).await?;
         self.refuse_input_of_another_kind()
     }
 
@@ -221,14 +257,18 @@ impl<'a> Sender<'a> {
     }
 
     /// Waits for the next chunk, which is empty at the end of the input.
-    async fn next_chunk(&self, chunks: &mut Chunks) -> Result<Bytes, SendError> {
+    async fn next_chunk(&mut self) -> Result<Bytes, SendError> {
+        let Some(input) = &mut self.input else {
+            return Ok(Bytes::new());
+        };
         loop {
+            let failure = OptionFuture::from(self.producer.as_ref().map(QueueProducer::failed));
             tokio::select! {
                 biased;
                 // After a signal, the chunks that were read ahead are still sent.
-                () = self.stop.cancelled(), if !chunks.is_closed() => chunks.close(),
-                Some(error) = self.producer_error() => return Err(SendError::Queue(error)),
-                chunk = chunks.recv() => {
+                () = self.stop.cancelled(), if !input.is_stopped() => input.stop(),
+                Some(error) = failure => return Err(SendError::Queue(error)),
+                chunk = input.next() => {
                     let Some(chunk) = chunk else {
                         return Err(SendError::Input(interrupted()));
                     };
@@ -238,23 +278,18 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Waits until the producer fails. Returns `None` at once if it isn't open yet.
-    async fn producer_error(&self) -> Option<Error> {
-        let producer = self.producer.as_ref()?;
-        Some(producer.failed().await)
-    }
-
     /// Sends the messages that end in `chunk`. If splitting fails, the messages before the error
     /// are still sent.
-    async fn send_chunk(&mut self, chunk: &[u8]) -> Result<(), SendError> {
+    async fn send_chunk(&mut self, chunk: &[u8], unsent: &mut Unsent<'_>) -> Result<(), SendError> {
         let mut joined = Vec::new();
         let mut messages = Vec::new();
         let mut bad_messages = Vec::new();
         let split_result = self.split(chunk, &mut joined, &mut messages, &mut bad_messages);
+        let mut tracked = unsent.track(&messages);
         if let Some(first_row) = self.check_first_row(&messages).await? {
             bad_messages.push(first_row);
         }
-        self.send_messages(&messages, bad_messages).await?;
+        self.send_messages(&mut tracked, bad_messages).await?;
         split_result.map_err(SendError::bad_input)
     }
 
@@ -285,28 +320,27 @@ impl<'a> Sender<'a> {
     /// a bad message can't be saved, sends only the messages before it, and then fails.
     async fn send_messages(
         &mut self,
-        messages: &[InputMessage<'_>],
+        chunk: &mut ChunkMessages<'_, '_>,
         mut bad_messages: Vec<BadMessage>,
     ) -> Result<(), SendError> {
         let saves_rejections = self.rejected.is_some();
-        let mut unsent: Vec<usize> = (0..messages.len()).collect();
+        let mut end = chunk.all.len();
         let mut outcome = Ok(());
         loop {
-            if let Err(failure) = self.reject(messages, &bad_messages).await {
-                unsent.retain(|index| *index < bad_messages[0].index);
+            if let Err(failure) = self.reject(chunk.all, &bad_messages).await {
+                end = bad_messages[0].index;
                 outcome = Err(SendError::Input(failure));
+            } else {
+                let rejected =
+                    |index: &usize| bad_messages.binary_search_by_key(index, |bad| bad.index);
+                chunk.unsent.retain(|index| rejected(index).is_err());
             }
-            unsent.retain(|index| {
-                bad_messages
-                    .binary_search_by_key(index, |bad| bad.index)
-                    .is_err()
-            });
-            if unsent.is_empty() {
+            if chunk.unsent_before(end).is_empty() {
                 return outcome;
             }
 
             let producer = self.producer().await?;
-            let Some(refused) = send_until_refused(producer, messages, &mut unsent).await? else {
+            let Some(refused) = send_until_refused(producer, chunk, end).await? else {
                 return outcome;
             };
 
@@ -315,8 +349,9 @@ impl<'a> Sender<'a> {
             if saves_rejections {
                 // The chunk's remaining bad rows are found now, so that they are saved with one
                 // disk sync instead of one sync each.
-                let next = unsent.partition_point(|index| *index <= refused_index);
-                bad_messages.extend(find_bad_rows(producer, messages, &unsent[next..]).await);
+                let next = chunk.unsent_before(refused_index + 1).len();
+                let later = &chunk.unsent_before(end)[next..];
+                bad_messages.extend(find_bad_rows(producer, chunk.all, later).await);
             }
         }
     }

@@ -37,5 +37,6 @@ mod pipeline;
 pub(crate) mod preload;
 pub(crate) mod producer;
 pub(crate) mod progress;
+pub(crate) mod shared_batch;
 pub(crate) mod transactions;
 mod upload;

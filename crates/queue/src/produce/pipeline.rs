@@ -25,8 +25,8 @@ use super::inflight::InFlightBatches;
 use super::notice::{Notice, notify};
 use super::options::ProducerOptions;
 use super::progress::{Appended, EpochProgress};
+use super::shared_batch::SharedBatch;
 use super::upload::{AppendProposal, FileNaming, encode_batch, is_announced, store_file};
-use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, ProducerEpoch, StoredFile, commit_of_end};
 use crate::log::lake::Lake;
@@ -35,7 +35,7 @@ use crate::table::commit::{Committer, TIP_MAY_BE_STALE};
 /// A batch, and the sequence number of its first message.
 pub(super) struct NumberedBatch {
     pub first_seq: u64,
-    pub batch: Batch,
+    pub shared: SharedBatch,
 }
 
 pub(super) struct Pipeline {
@@ -247,10 +247,11 @@ impl Pipeline {
     /// Starts to encode and store a batch.
     fn begin_upload(
         &mut self,
-        NumberedBatch { first_seq, batch }: NumberedBatch,
+        NumberedBatch { first_seq, shared }: NumberedBatch,
         encoder: OwnedSemaphorePermit,
         files: &mut PendingFiles,
     ) {
+        let batch = shared.lock();
         if batch.schema() != self.options.schema.as_ref() {
             files.new_schema = batch.schema().cloned();
             self.options.schema.clone_from(&files.new_schema);
@@ -271,10 +272,11 @@ impl Pipeline {
             self.announced_until = first_seq + batch.len() as u64;
             self.offered_until.fetch_max(self.announced_until, Relaxed);
         }
+        drop(batch);
         files.uploads.push_back(Box::pin(async move {
             let encoders = take_encoders(encoder, encoder_count).await;
             let encoded =
-                encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
+                encode_batch(&lake, by, format, &anchor, first_seq, shared, naming).await?;
             drop(encoders);
             store_file(&lake, &anchor, encoded).await
         }));

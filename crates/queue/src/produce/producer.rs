@@ -16,6 +16,7 @@ use super::group_commit::membership::Membership;
 use super::options::ProducerOptions;
 use super::pipeline::{FileCommitter, NumberedBatch, Pipeline};
 use super::progress::{Appended, EpochProgress, LogTip};
+use super::shared_batch::SharedBatch;
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
@@ -165,17 +166,21 @@ impl Producer {
     }
 
     /// Queues a batch, which becomes one data file. Cancel safe.
-    pub(crate) async fn append(&mut self, mut batch: Batch) -> Result<(), CoreError> {
-        if batch.is_empty() {
+    pub(crate) async fn append(&mut self, batch: impl Into<SharedBatch>) -> Result<(), CoreError> {
+        let shared = batch.into();
+        let rows = shared.lock().len() as u64;
+        if rows == 0 {
             return Ok(());
         }
-        check_batch(&batch, &self.columns, self.schema.as_ref())?;
-        batch.sealed_us.get_or_insert_with(|| self.anchor.now_us());
+        check_batch(&shared.lock(), &self.columns, self.schema.as_ref())?;
+        shared
+            .lock()
+            .sealed_us
+            .get_or_insert_with(|| self.anchor.now_us());
         if let Ok(room) = self.batches.reserve().await {
-            let rows = batch.len() as u64;
             room.send(NumberedBatch {
                 first_seq: self.next_seq,
-                batch,
+                shared,
             });
             self.next_seq += rows;
             return Ok(());

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use s3mq_seam::random;
 use uuid::Uuid;
 
+use super::shared_batch::SharedBatch;
 use crate::blocking::offload;
 use crate::data::batch::Batch;
 use crate::data::parquet_file::{DataFormat, Encoded, encode};
@@ -43,7 +44,7 @@ pub(crate) async fn store_batch(
     batch: Batch,
     naming: FileNaming,
 ) -> Result<StoredFile, CoreError> {
-    let encoded = encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
+    let encoded = encode_batch(&lake, by, format, &anchor, first_seq, batch.into(), naming).await?;
     store_file(&lake, &anchor, encoded).await
 }
 
@@ -64,26 +65,28 @@ pub(super) async fn encode_batch(
     format: DataFormat,
     anchor: &Anchor,
     first_seq: u64,
-    mut batch: Batch,
+    shared: SharedBatch,
     naming: FileNaming,
 ) -> Result<EncodedBatch, CoreError> {
-    let rows = batch.len() as u64;
-    let bytes = batch.bytes();
-    // The hand-over times usually go into the log entry. With group commit they stay in the batch
-    // and are stored in the file, since the leader that writes the entry doesn't know them.
-    let handed_over = match naming {
-        FileNaming::Announced(_) => Vec::new(),
-        _ => std::mem::take(&mut batch.handed_over),
-    };
-    let sealed_us = batch.sealed_us.unwrap_or_else(|| anchor.now_us());
+    let (rows, bytes, handed_over, sealed_us);
+    {
+        let mut batch = shared.lock();
+        rows = batch.len() as u64;
+        bytes = batch.bytes();
+        // The hand-over times usually go into the log entry. With group commit they stay in the
+        // batch and are stored in the file, since the leader that writes the entry doesn't know them.
+        handed_over = match naming {
+            FileNaming::Announced(_) => Vec::new(),
+            _ => std::mem::take(&mut batch.handed_over),
+        };
+        sealed_us = batch.sealed_us.unwrap_or_else(|| anchor.now_us());
+    }
     let stats_columns = lake.stats_columns();
     let hasher = lake.store().payload_hasher();
     let encode = move || {
         let begun_us = thread_cpu_us();
         let file =
-            encode(batch, by.producer, first_seq, format, &stats_columns).map_err(|error| {
-                CoreError::Batch(format!("could not be encoded as Parquet: {error}"))
-            })?;
+            shared.encode(|batch| encode(batch, by.producer, first_seq, format, &stats_columns))?;
         // The file is hashed here, so that this time doesn't count as the store's.
         let hash = hasher.map(|hasher| hasher.hash(&file.body));
         Ok::<_, CoreError>((file, hash, thread_cpu_us() - begun_us))

@@ -6,7 +6,7 @@ mod rows;
 use std::io;
 
 use clap::ValueEnum;
-use memchr::memchr;
+use memchr::{memchr, memrchr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,8 @@ pub(crate) struct Splitter {
     max_bytes: usize,
     /// The word for a record in error messages.
     noun: &'static str,
-    /// The beginning of a record whose end hasn't come yet.
+    /// The beginning of a record whose end hasn't come yet. After an error, it is all input from the
+    /// refused record on.
     pending: Vec<u8>,
     /// The number of records that have been split off so far.
     records: u64,
@@ -126,6 +127,22 @@ impl Splitter {
         !self.pending.is_empty()
     }
 
+    /// The input that wasn't split off, followed by `more`, up to the end of its last whole record.
+    /// `has_ended` says that no input follows. Nothing is checked, so this works after an error.
+    pub(crate) fn into_rest(self, more: &[u8], has_ended: bool) -> Vec<u8> {
+        let mut rest = self.pending;
+        rest.extend_from_slice(more);
+        let whole_bytes = match self.format {
+            PayloadFormat::LengthPrefixed => whole_length_prefixed(&rest, self.max_bytes),
+            _ if has_ended => rest.len(),
+            // A row of CSV may go on after a line feed. Its quotes can't be trusted here, and
+            // sending the rest refuses a quote that stays open.
+            _ => memrchr(b'\n', &rest).map_or(0, |last| last + 1),
+        };
+        rest.truncate(whole_bytes);
+        rest
+    }
+
     /// Calls `take` with each record that ends in `chunk`. An empty chunk marks the end of the
     /// stream. An error message from `take` must complete the sentence "line 7 ...". A line that is
     /// in doubt is an error too.
@@ -151,23 +168,25 @@ impl Splitter {
     ) -> io::Result<()> {
         self.recent_numbers.clear();
         let end = self.end_of_pending(chunk);
-        let (head, rest) = chunk.split_at(end.unwrap_or(chunk.len()));
+        let (head, mut rest) = chunk.split_at(end.unwrap_or(chunk.len()));
         let mut record = std::mem::take(&mut self.pending);
         record.extend_from_slice(head);
 
         if end.is_none() {
             // An endless record must not fill the memory.
-            self.check_unfinished(&record)
-                .map_err(|problem| self.error_in_next_record(&problem))?;
+            let checked = self.check_unfinished(&record);
             self.pending = record;
-            return Ok(());
+            return checked.map_err(|problem| self.error_in_next_record(&problem));
         }
 
         *joined = record;
-        self.take_records(joined, FollowedBy::Nothing, &mut take)?;
-        let taken_bytes = self.take_records(rest, FollowedBy::MoreInput, &mut take)?;
-        self.pending = rest[taken_bytes..].to_vec();
-        Ok(())
+        let mut joined = joined.as_slice();
+        let mut result = self.take_records(&mut joined, FollowedBy::Nothing, &mut take);
+        if result.is_ok() {
+            result = self.take_records(&mut rest, FollowedBy::MoreInput, &mut take);
+        }
+        self.pending = [joined, rest].concat();
+        result
     }
 
     /// How many bytes of `chunk` belong to the pending record; `None` if it goes on after the chunk.
@@ -188,18 +207,18 @@ impl Splitter {
         }
     }
 
-    /// Passes each complete record of `buffer` to `take`, and returns the number of bytes consumed.
-    /// An error includes the number of the record that caused it.
+    /// Passes each complete record of `rest` to `take`, and removes it from `rest`. An error includes
+    /// the number of the record that caused it.
     fn take_records<'a>(
         &mut self,
-        buffer: &'a [u8],
+        rest: &mut &'a [u8],
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
-    ) -> io::Result<usize> {
+    ) -> io::Result<()> {
         let result = match self.format {
-            PayloadFormat::Lines => self.take_lines(buffer, followed_by, take),
-            PayloadFormat::Csv => self.take_rows(buffer, followed_by, take),
-            PayloadFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
+            PayloadFormat::Lines => self.take_lines(rest, followed_by, take),
+            PayloadFormat::Csv => self.take_rows(rest, followed_by, take),
+            PayloadFormat::LengthPrefixed => self.take_length_prefixed(rest, followed_by, take),
         };
         result.map_err(|problem| self.error_in_next_record(&problem))
     }
@@ -266,20 +285,19 @@ impl Splitter {
         Ok(length)
     }
 
-    /// Passes each complete line of `buffer` to `take`, and returns the number of bytes consumed.
+    /// [`Self::take_records`] for lines.
     fn take_lines<'a>(
         &mut self,
-        buffer: &'a [u8],
+        rest: &mut &'a [u8],
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
-    ) -> Result<usize, String> {
-        let mut start = 0;
-        while start < buffer.len() {
-            let end = match memchr(b'\n', &buffer[start..]) {
-                Some(offset) => start + offset + 1,
-                None => buffer.len(),
+    ) -> Result<(), String> {
+        while !rest.is_empty() {
+            let end = match memchr(b'\n', rest) {
+                Some(line_feed) => line_feed + 1,
+                None => rest.len(),
             };
-            let raw_line = &buffer[start..end];
+            let (raw_line, after_line) = rest.split_at(end);
             let has_line_feed = raw_line.ends_with(b"\n");
             let line = without_line_ending(raw_line);
             self.check_line_length(line)?;
@@ -297,20 +315,18 @@ impl Splitter {
                 }
                 self.count_record();
             }
-            start = end;
+            *rest = after_line;
         }
-        Ok(start)
+        Ok(())
     }
 
-    /// Passes each complete length-prefixed record of `buffer` to `take`, and returns the number of
-    /// bytes consumed.
+    /// [`Self::take_records`] for length-prefixed records.
     fn take_length_prefixed<'a>(
         &mut self,
-        buffer: &'a [u8],
+        rest: &mut &'a [u8],
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
-    ) -> Result<usize, String> {
-        let mut rest = buffer;
+    ) -> Result<(), String> {
         while let Some((prefix, after_prefix)) = rest.split_first_chunk::<LENGTH_BYTES>() {
             let length = self.checked_length(prefix)?;
             let Some((record, after_record)) = after_prefix.split_at_checked(length) else {
@@ -318,14 +334,31 @@ impl Splitter {
             };
             take(record, None)?;
             self.count_record();
-            rest = after_record;
+            *rest = after_record;
         }
 
         if followed_by == FollowedBy::Nothing && !rest.is_empty() {
             return Err(format!("is cut off; {PREFIX_HINT}"));
         }
-        Ok(buffer.len() - rest.len())
+        Ok(())
     }
+}
+
+/// How many bytes of `input` precede a length-prefixed record that is cut off. After a length that
+/// can't be right, no record's end is known, so everything counts.
+fn whole_length_prefixed(input: &[u8], max_bytes: usize) -> usize {
+    let mut rest = input;
+    while let Some((prefix, after_prefix)) = rest.split_first_chunk::<LENGTH_BYTES>() {
+        let length = u32::from_be_bytes(*prefix) as usize;
+        if length > max_bytes {
+            return input.len();
+        }
+        let Some(after_record) = after_prefix.get(length..) else {
+            break;
+        };
+        rest = after_record;
+    }
+    input.len() - rest.len()
 }
 
 /// A line without its LF or CRLF.

@@ -29,19 +29,17 @@ impl Default for RowState {
 }
 
 impl Splitter {
-    /// Passes each complete CSV row of `buffer` to `take`, and returns the number of bytes
-    /// consumed.
+    /// [`Self::take_records`] for rows of CSV.
     pub(super) fn take_rows<'a>(
         &mut self,
-        buffer: &'a [u8],
+        rest: &mut &'a [u8],
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8], Option<LineDoubt>) -> Result<(), String>,
-    ) -> Result<usize, String> {
-        let mut rest = buffer;
+    ) -> Result<(), String> {
         while let Some((&first_byte, after_first_byte)) = rest.split_first() {
             let follows_cr = std::mem::take(&mut self.rows.follows_cr);
             if follows_cr && first_byte == b'\n' {
-                rest = after_first_byte;
+                *rest = after_first_byte;
                 continue;
             }
 
@@ -61,9 +59,9 @@ impl Splitter {
 
             self.take_row(row, &scan, take)?;
             self.rows.follows_cr = after_row.starts_with(b"\r");
-            rest = after_row.get(1..).unwrap_or_default();
+            *rest = after_row.get(1..).unwrap_or_default();
         }
-        Ok(buffer.len() - rest.len())
+        Ok(())
     }
 
     /// Passes a whole row to `take`, unless it is empty. Spaces or tabs alone are a row.

@@ -20,7 +20,7 @@ pub use self::stores::{
 };
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::preflight::SharedPreflight;
-pub use super::producer::PacedProducer;
+pub use super::producer::{PacedProducer, Unconfirmed};
 pub use crate::backup::{BackupDestination, BackupProgress, CopiedTable};
 pub use crate::consume::discovery::Poll;
 pub use crate::consume::options::{ConsumerOptions, Start};

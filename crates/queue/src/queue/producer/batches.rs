@@ -13,6 +13,7 @@ use crate::data::batch::Batch;
 use crate::produce::batcher::MAX_KEY_BYTES;
 use crate::produce::cadence::Cadence;
 use crate::produce::progress::EpochProgress;
+use crate::produce::shared_batch::SharedBatch;
 
 /// The version that has committed a batch, or why the batch has failed. It is set once.
 pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;
@@ -40,9 +41,7 @@ pub(super) struct Batches {
 
 #[derive(Debug)]
 struct ClosedBatch {
-    /// The messages. `None` once the batch is appended, unless it is kept for a retry after an
-    /// outage.
-    batch: Option<Arc<Batch>>,
+    batch: SharedBatch,
     messages: u64,
     /// The number of messages in the epoch, up to and including this batch.
     end: u64,
@@ -66,7 +65,7 @@ impl Batches {
     pub(super) fn push(&mut self, batch: Batch, outcome: Outcome, closed_at: Duration) {
         let messages = batch.len() as u64;
         self.waiting.push_back(ClosedBatch {
-            batch: Some(Arc::new(batch)),
+            batch: batch.into(),
             messages,
             end: 0,
             closed_at,
@@ -80,32 +79,26 @@ impl Batches {
         let mut messages = 0;
         let mut key_bytes = 0;
         for closed in &self.waiting {
-            if let Some(batch) = &closed.batch {
-                bytes += batch.bytes();
-                messages += batch.len();
-                key_bytes += batch.keys.as_ref().map_or(0, |keys| keys.text.len());
-            }
+            let batch = closed.batch.lock();
+            bytes += batch.bytes();
+            messages += batch.len();
+            key_bytes += batch.keys.as_ref().map_or(0, |keys| keys.text.len());
         }
         bytes < max_bytes.max(1)
             && messages < Cadence::MAX_BATCH_MESSAGES
             && key_bytes < MAX_KEY_BYTES
     }
 
-    /// Takes the next waiting batch, for the current epoch's pipeline. With `keep`, the batch is
-    /// retained, so that a later epoch can retry it.
-    pub(super) fn next_to_append(&mut self, keep: bool) -> Option<Arc<Batch>> {
-        let mut closed = self.waiting.pop_front()?;
-        let batch = if keep {
-            closed.batch.clone()
-        } else {
-            closed.batch.take()
-        };
+    /// Takes the next waiting batch, for the current epoch's pipeline.
+    pub(super) fn next_to_append(&mut self) -> Option<SharedBatch> {
+        let closed = self.waiting.pop_front()?;
+        let batch = closed.batch.clone();
         self.epoch_messages += closed.messages;
         self.appended.push_back(ClosedBatch {
             end: self.epoch_messages,
             ..closed
         });
-        batch
+        Some(batch)
     }
 
     /// Confirms the batches that a commit of the current epoch contains.
@@ -177,6 +170,11 @@ impl Batches {
         self.appended
             .pop_front()
             .or_else(|| self.waiting.pop_front())
+    }
+
+    /// The messages of the closed batches.
+    pub(super) fn unconfirmed(&self) -> impl Iterator<Item = SharedBatch> {
+        self.all().map(|closed| closed.batch.clone())
     }
 
     /// How many messages the closed batches have.

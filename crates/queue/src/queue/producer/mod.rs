@@ -24,6 +24,7 @@ mod paced;
 mod rows;
 mod state;
 mod task;
+mod unconfirmed;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -42,6 +43,7 @@ use self::paced::EpochReport;
 pub use self::paced::PacedProducer;
 use self::state::State;
 pub(super) use self::task::Epochs;
+pub use self::unconfirmed::Unconfirmed;
 use super::prometheus::{Registration, Registry};
 use super::{Error, ErrorKind, ProducerMetrics};
 use crate::data::batch::Batch;
@@ -486,7 +488,9 @@ impl Shared {
             if !state.batcher.batch.is_empty() {
                 state.close_batch();
             }
-            state.abandoned = state.closed.pending();
+            let batches: Vec<_> = state.closed.unconfirmed().collect();
+            state.abandoned_batches.extend(batches);
+            state.abandoned += state.closed.pending();
             state.closed.fail_until(Duration::MAX, error);
         }
         self.has_room.notify_waiters();

@@ -14,6 +14,7 @@ use crate::data::batch::Batch;
 use crate::produce::batcher::Batcher;
 use crate::produce::cadence::Cadence;
 use crate::produce::group_commit::membership::Closed;
+use crate::produce::shared_batch::SharedBatch;
 use crate::storage::Freezes;
 
 /// The producer's mutable state, which a single lock protects.
@@ -39,6 +40,8 @@ pub(super) struct State {
     pub reported: u64,
     /// How many messages were pending when the producer failed.
     pub abandoned: u64,
+    /// The batches of those messages.
+    pub abandoned_batches: Vec<SharedBatch>,
     /// Detects when the process was frozen, from long gaps between clock readings. This works only
     /// with a `message_timeout`, since the clock isn't read regularly otherwise.
     pub freezes: Freezes,
@@ -69,6 +72,7 @@ impl State {
             closed: Batches::new(epochs.tip.version),
             reported: 0,
             abandoned: 0,
+            abandoned_batches: Vec::new(),
             freezes: Freezes::default(),
         }
     }

@@ -14,13 +14,13 @@ use tokio::time::sleep;
 
 use super::paced::StartedEpoch;
 use super::{Error, Shared};
-use crate::data::batch::Batch;
 use crate::error::{CoreError, ErrorKind};
 use crate::produce::cadence::Cadence;
 use crate::produce::fence::{EpochFence, FencedEpoch};
 use crate::produce::options::ProducerOptions;
 use crate::produce::producer::Producer;
 use crate::produce::progress::LogTip;
+use crate::produce::shared_batch::SharedBatch;
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
 use crate::table::access::Access;
 
@@ -38,7 +38,7 @@ pub(in crate::queue) struct Epochs {
 
 /// The task's next action within an epoch.
 enum Step {
-    Append(Arc<Batch>),
+    Append(SharedBatch),
     /// Wait for a caller, or for the end of the interval if the open batch has messages.
     Wait {
         boundary_ns: Option<u64>,
@@ -161,10 +161,15 @@ impl Shared {
         let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
         loop {
             match self.next_step(&far_enough, appended) {
-                Step::Append(batch) => {
+                Step::Append(mut batch) => {
                     appended += 1;
-                    producer.set_schema(batch.schema());
-                    producer.append(Arc::unwrap_or_clone(batch)).await?;
+                    producer.set_schema(batch.lock().schema());
+                    // The pipeline gets a copy if a later epoch may have to append the batch again.
+                    if self.rules.message_timeout.is_some() {
+                        let copy = batch.lock().clone();
+                        batch = copy.into();
+                    }
+                    producer.append(batch).await?;
                     self.epoch.has_appended.notify_one();
                 }
                 Step::Finish => break,
@@ -185,13 +190,12 @@ impl Shared {
     /// batches, and `far_enough` those that are near their commit. Any difference between the two
     /// signals backpressure.
     fn next_step(&self, far_enough: &watch::Receiver<u64>, appended: u64) -> Step {
-        let keep = self.rules.message_timeout.is_some();
         let mut state = self.state.lock();
-        let mut next = state.closed.next_to_append(keep);
+        let mut next = state.closed.next_to_append();
         if next.is_none() && state.is_due(*far_enough.borrow() < appended) {
             state.close_batch();
             self.has_room.notify_waiters();
-            next = state.closed.next_to_append(keep);
+            next = state.closed.next_to_append();
         }
 
         if let Some(batch) = next {
