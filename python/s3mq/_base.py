@@ -113,7 +113,7 @@ def close_reason(error: BaseException | None) -> CloseReason:
 
 
 class Closable:
-    """A producer or consumer. It closes in the background if it is dropped, or still open at exit."""
+    """A producer or consumer. It closes in the background if it is dropped, or still open at exit or at SIGTERM."""
 
     _inner: _native.Producer | _native.Consumer
     # Set when the `with` block or the program ends. While it is None, the exception being handled decides.
@@ -122,6 +122,7 @@ class Closable:
     def __init__(self) -> None:
         self._is_open = True
         _open.add(self)
+        _native.close_on_sigterm()
 
     def _close(self, seconds: float | None = None) -> _native.Call[object]:
         self._is_open = False

@@ -7,7 +7,7 @@
 use std::io::{Read, Write};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use tokio::time::{Instant, timeout};
 use crate::errors::{ClosedError, Error, exception};
 use crate::options::deadline;
 use crate::runtime::{Local, runtime};
+use crate::sigterm::block_if_terminating;
 
 /// How long a thread waits before it looks for signals.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(100);
@@ -41,7 +42,29 @@ type Outcome = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
 
 /// An asynchronous operation. Its one caller drives it with either `wait` or `poll`.
 #[pyclass(frozen, generic, module = "s3mq._native")]
-pub(crate) struct Call(Local<Mutex<Option<Work>>>);
+pub(crate) struct Call(Local<Arc<Mutex<Option<Work>>>>);
+
+/// A call that may be over by now.
+pub(crate) struct WeakCall(Weak<Mutex<Option<Work>>>);
+
+impl WeakCall {
+    pub(crate) fn exists(&self) -> bool {
+        self.0.strong_count() > 0
+    }
+
+    /// Like [`Call::pause`], for a call whose event loop may never poll it again.
+    pub(crate) fn pause(&self) {
+        if let Some(work) = self.0.upgrade() {
+            drop_pending(&work);
+        }
+    }
+}
+
+fn drop_pending(work: &Mutex<Option<Work>>) {
+    if let Some(work) = work.lock().as_mut() {
+        work.pending = None;
+    }
+}
 
 struct Work {
     /// Creates a new future for the operation.
@@ -62,10 +85,15 @@ impl Call {
         let outcome =
             |result: PyResult<T>| -> Outcome { Box::new(move |py| result?.into_py_any(py)) };
         let attempt = Box::new(move || attempt().map(outcome).boxed());
-        Self(Local::new(Mutex::new(Some(Work {
+        let work = Work {
             attempt,
             pending: None,
-        }))))
+        };
+        Self(Local::new(Arc::new(Mutex::new(Some(work)))))
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakCall {
+        WeakCall(Arc::downgrade(self.0.read()))
     }
 
     /// Creates a call from an operation that isn't cancel safe, by spawning it as a task. The task
@@ -136,7 +164,9 @@ impl Call {
             // `get` checks for a fork on every iteration, since a signal handler may have forked.
             let attempt = (work.get()?.lock().attempt)();
             let limited = async { timeout(left.min(SIGNAL_INTERVAL), attempt).await };
-            match py.detach(|| runtime.block_on(limited)) {
+            let waited = py.detach(|| runtime.block_on(limited));
+            block_if_terminating();
+            match waited {
                 Ok(outcome) => return outcome(py),
                 Err(_) if left <= SIGNAL_INTERVAL => {
                     return Err(PyTimeoutError::new_err(
@@ -174,6 +204,7 @@ impl Call {
             }
             PyResult::Ok(polled)
         })?;
+        block_if_terminating();
         match polled {
             Poll::Ready(outcome) => Ok(Some((outcome(py)?,))),
             Poll::Pending => Ok(None),
@@ -182,9 +213,7 @@ impl Call {
 
     /// Drops the pending future, which releases its locks. The next `poll` creates a new future.
     fn pause(&self) -> PyResult<()> {
-        if let Some(work) = self.0.get()?.lock().as_mut() {
-            work.pending = None;
-        }
+        drop_pending(self.0.get()?);
         Ok(())
     }
 
@@ -199,16 +228,17 @@ impl Call {
     }
 }
 
-/// Returns a call that completes once all pending `close` calls have finished, and all interrupted
-/// calls have released their leases.
+/// Completes once all pending `close` calls have finished, and all interrupted calls have released
+/// their leases.
+pub(crate) async fn all_closed() {
+    CLOSING.closed().await;
+    s3mq_queue::leases_released().await;
+}
+
+/// Returns [`all_closed`] as a call.
 #[pyfunction]
 pub(crate) fn closed_all() -> Call {
-    Call::repeatable(|| {
-        CLOSING
-            .closed()
-            .then(|()| s3mq_queue::leases_released())
-            .map(Ok)
-    })
+    Call::repeatable(|| all_closed().map(Ok))
 }
 
 /// The tokens of the calls that an event loop should poll again. The descriptor from `fileno` is

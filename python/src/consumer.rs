@@ -1,10 +1,11 @@
 //! Receiving, with a subscription or without.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use s3mq_queue::{
@@ -14,12 +15,15 @@ use s3mq_queue::{
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep_until};
 
-use crate::call::Call;
+use crate::call::{Call, WeakCall};
 use crate::errors::{ClosedError, InvalidError, exception};
 use crate::message::{Batch, Message, Position};
 use crate::metrics;
 use crate::options::{Argument, deadline};
 use crate::runtime::{Local, runtime};
+
+/// The consumers that may be open.
+static OPENED: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
 
 pub(crate) enum Source {
     All(Box<QueueConsumer>),
@@ -78,9 +82,60 @@ struct Shared {
     control: Control,
     stopped: SetOnce<()>,
     closed: Closed,
+    /// The calls that wait for messages, and may hold the lock of `source`.
+    receiving: Mutex<Vec<WeakCall>>,
+}
+
+/// Consumers that save no acknowledgement until they are closed.
+pub(crate) struct Paused(Vec<Arc<Shared>>);
+
+/// Stops all open consumers, and holds their acknowledgements back.
+pub(crate) fn pause_all() -> Paused {
+    let mut open: Vec<_> = OPENED.lock().iter().filter_map(Weak::upgrade).collect();
+    open.retain(|shared| !shared.closed.get());
+    for shared in &open {
+        shared.set_saving_paused(true);
+        _ = shared.stopped.set(());
+        for call in shared.receiving.lock().iter() {
+            call.pause();
+        }
+    }
+    Paused(open)
+}
+
+impl Paused {
+    /// Closes all consumers, so that the messages which the program holds use up no attempt.
+    pub(crate) async fn close(self) -> Result<(), Error> {
+        for shared in &self.0 {
+            shared.set_saving_paused(false);
+        }
+        let closing = self
+            .0
+            .iter()
+            .map(|shared| shared.close(CloseReason::Interrupted));
+        join_all(closing).await.into_iter().collect()
+    }
 }
 
 impl Shared {
+    fn set_saving_paused(&self, is_paused: bool) {
+        if let Control::Subscription(control) = &self.control {
+            control.set_saving_paused(is_paused);
+        }
+    }
+
+    async fn close(&self, reason: CloseReason) -> Result<(), Error> {
+        // The lock is held to the end, so that a second call waits for the first.
+        let mut source = self.source.lock().await;
+        for batch in self.received.lock().drain(..) {
+            batch.into_receipt().take_back();
+        }
+        match source.take() {
+            Some(Source::Subscription(subscription)) => subscription.close_with(reason).await,
+            _ => Ok(()),
+        }
+    }
+
     /// Removes up to `max` messages from the buffer `received`.
     fn take(&self, max: usize) -> Option<MessageBatch> {
         let mut received = self.received.lock();
@@ -130,13 +185,18 @@ impl Consumer {
             Source::All(consumer) => Control::All(consumer.control()),
             Source::Subscription(subscription) => Control::Subscription(subscription.control()),
         };
-        Self(Local::new(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             source: tokio::sync::Mutex::new(Some(source)),
             received: Mutex::default(),
             control,
             stopped: SetOnce::new(),
             closed: Closed::default(),
-        })))
+            receiving: Mutex::default(),
+        });
+        let mut opened = OPENED.lock();
+        opened.retain(|other| other.strong_count() > 0);
+        opened.push(Arc::downgrade(&shared));
+        Self(Local::new(shared))
     }
 
     fn shared_if_open(&self) -> PyResult<&Arc<Shared>> {
@@ -160,7 +220,7 @@ impl Consumer {
     fn receiving(&self, timeout: Option<&Bound<'_, PyAny>>, max: usize) -> PyResult<Call> {
         let shared = self.shared_if_open()?.clone();
         let deadline = deadline(timeout)?;
-        Ok(Call::repeatable(move || {
+        let call = Call::repeatable(move || {
             let shared = shared.clone();
             async move {
                 tokio::select! {
@@ -170,7 +230,11 @@ impl Consumer {
                     () = wait_until(deadline) => Ok(false),
                 }
             }
-        }))
+        });
+        let mut receiving = self.0.read().receiving.lock();
+        receiving.retain(WeakCall::exists);
+        receiving.push(call.downgrade());
+        Ok(call)
     }
 }
 
@@ -270,17 +334,7 @@ impl Consumer {
         };
         shared.closed.0.store(true, Relaxed);
         _ = shared.stopped.set(());
-        Call::closing(async move {
-            // The lock is held to the end, so that a second call waits for the first.
-            let mut source = shared.source.lock().await;
-            for batch in shared.received.lock().drain(..) {
-                batch.into_receipt().take_back();
-            }
-            match source.take() {
-                Some(Source::Subscription(subscription)) => subscription.close_with(reason).await,
-                _ => Ok(()),
-            }
-        })
+        Call::closing(async move { shared.close(reason).await })
     }
 }
 

@@ -21,6 +21,7 @@ mod producer;
 mod queue;
 mod runtime;
 mod sample;
+mod sigterm;
 mod store;
 mod values;
 
@@ -42,6 +43,7 @@ mod _native {
         queue::{Queue, open_queue, prometheus_text},
         runtime::{fail_at_exit, is_forked},
         sample::propose_schema,
+        sigterm::close_on_sigterm,
         store::{Store, start_store},
     };
 

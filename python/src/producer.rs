@@ -1,9 +1,11 @@
 //! The binding of the queue's producer.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
@@ -17,7 +19,11 @@ use crate::errors::{InvalidError, exception};
 use crate::metrics;
 use crate::options::Argument;
 use crate::runtime::Local;
+use crate::sigterm::block_if_terminating;
 use crate::values::from_python;
+
+/// The producers that the program hasn't closed.
+static OPEN: Mutex<Vec<Weak<QueueProducer>>> = Mutex::new(Vec::new());
 
 /// The producers that are still closing, or whose closing has failed without the program's
 /// knowledge.
@@ -40,12 +46,37 @@ fn confirm(producer: &Arc<QueueProducer>) {
         .retain(|other| !Arc::ptr_eq(other, producer));
 }
 
+/// Makes a producer refuse new messages, and moves it to [`UNCONFIRMED`].
+fn begin_closing(producer: &Arc<QueueProducer>) {
+    let _ = producer.close().now_or_never();
+    confirm(producer);
+    UNCONFIRMED.lock().push(producer.clone());
+    OPEN.lock()
+        .retain(|other| other.as_ptr() != Arc::as_ptr(producer));
+}
+
+/// Closes all producers without waiting for maintenance. [`unconfirmed_messages`] counts what they
+/// fail to commit.
+pub(crate) async fn close_all() {
+    let open = OPEN.lock().clone();
+    for producer in open.iter().filter_map(Weak::upgrade) {
+        begin_closing(&producer);
+    }
+    let closing = UNCONFIRMED.lock().clone();
+    for producer in &closing {
+        producer.end_upkeep_within(Duration::ZERO);
+    }
+    join_all(closing.iter().map(|producer| producer.close())).await;
+}
+
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct Producer(Local<Arc<QueueProducer>>);
 
 impl Producer {
     pub(crate) fn new(producer: QueueProducer) -> Self {
-        Self(Local::new(Arc::new(producer)))
+        let producer = Arc::new(producer);
+        OPEN.lock().push(Arc::downgrade(&producer));
+        Self(Local::new(producer))
     }
 }
 
@@ -192,6 +223,7 @@ impl Producer {
             .send(producer)
             .now_or_never()
             .transpose()
+            .inspect_err(|_| block_if_terminating())
     }
 
     fn send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
@@ -242,14 +274,10 @@ impl Producer {
         let producer = self.0.get()?.clone();
         // Give the table's background maintenance half of the timeout to finish, which leaves the
         // other half for releasing its lease.
-        if let Some(Ok(time)) = seconds.map(std::time::Duration::try_from_secs_f64) {
+        if let Some(Ok(time)) = seconds.map(Duration::try_from_secs_f64) {
             producer.end_upkeep_within(time / 2);
         }
-        // Poll `close` once, so that the producer already refuses new messages when this method
-        // returns.
-        let _ = producer.close().now_or_never();
-        confirm(&producer);
-        UNCONFIRMED.lock().push(producer.clone());
+        begin_closing(&producer);
         Call::closing(async move {
             producer.close().await?;
             confirm(&producer);

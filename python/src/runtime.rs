@@ -8,6 +8,7 @@ use pyo3::prelude::*;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::errors::{Error, ForkError};
+use crate::sigterm::block_if_terminating;
 
 /// Whether this process was forked from one whose runtime had started.
 static IS_FORKED: AtomicBool = AtomicBool::new(false);
@@ -88,8 +89,10 @@ impl<T> Local<T> {
         Self(Some(value))
     }
 
+    /// Returns the value. Every call of Python passes here, so it blocks once SIGTERM has come.
     pub(crate) fn get(&self) -> PyResult<&T> {
         refuse_fork()?;
+        block_if_terminating();
         Ok(self.read())
     }
 

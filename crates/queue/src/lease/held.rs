@@ -40,6 +40,7 @@ impl<T: LeaseState> Taken<T> {
             over: Sender::new(None),
             failure: Sender::new(None),
             writes: AtomicU64::new(1),
+            is_paused: Sender::new(false),
         });
         let generation = self.record.generation;
         let key = self.object.key.clone();
@@ -91,6 +92,10 @@ impl<T: LeaseState> Renewer<T> {
                 },
                 () = sleep_until(due.min(Instant::now() + every)) => None,
             };
+            if *self.status.is_paused.borrow() {
+                let mut is_paused = self.status.is_paused.subscribe();
+                let _ = is_paused.wait_for(|is_paused| !is_paused).await;
+            }
             if self.status.over.borrow().is_some() {
                 return;
             }
@@ -247,6 +252,8 @@ struct LeaseStatus {
     failure: Sender<Option<CoreError>>,
     /// How often the object was written.
     writes: AtomicU64,
+    /// Whether writes have to wait.
+    is_paused: Sender<bool>,
 }
 
 impl LeaseStatus {
@@ -372,6 +379,11 @@ impl Lease {
     /// How often the object was written.
     pub(crate) fn writes(&self) -> u64 {
         self.status.writes.load(SeqCst)
+    }
+
+    /// While this is set, no write begins, so the state isn't saved and the lease may run out.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.status.is_paused.send_replace(is_paused);
     }
 
     /// Saves the state. It is durable when this returns.

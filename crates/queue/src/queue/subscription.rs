@@ -531,6 +531,12 @@ impl SubscriptionControl {
         Ok(Box::pin(self.handle.save_with_dead_letters()).await?)
     }
 
+    /// While this is set, no acknowledgement is saved, and the lease isn't renewed.
+    #[doc(hidden)]
+    pub fn set_saving_paused(&self, is_paused: bool) {
+        self.handle.set_saving_paused(is_paused);
+    }
+
     /// Whether this consumer's own messages up to `version` are acknowledged. Sends no request.
     #[doc(hidden)]
     pub fn has_passed(&self, version: u64) -> bool {

@@ -114,6 +114,11 @@ impl SubscriptionHandle {
         self.owner.lease.flush().await
     }
 
+    /// While this is set, no save begins.
+    pub(crate) fn set_saving_paused(&self, is_paused: bool) {
+        self.owner.lease.set_paused(is_paused);
+    }
+
     /// Writes the pending dead letters to their table, and saves all acknowledgements.
     pub(crate) async fn save_with_dead_letters(&self) -> Result<(), CoreError> {
         if self.dead_letters.are_waiting() {

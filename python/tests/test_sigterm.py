@@ -1,0 +1,107 @@
+"""What SIGTERM does to a program that has set no handler."""
+
+import signal
+
+import pytest
+from conftest import DENY, STALL, end, line, receive, rule, send
+
+import s3mq
+
+OPEN = "import s3mq, time; queue = s3mq.Queue('orders')\n"
+HOLD = "producer = queue.producer(commit_interval=3600); producer.send('a'); producer.send('b')\n"
+FORWARD = """
+    import s3mq, time
+    orders = s3mq.Queue("orders").subscribe("billing", max_redeliveries=0, lease=600, ack_interval=2)
+    producer = s3mq.Queue("bills").producer(commit_interval=3600)
+    first, held = next(orders), next(orders)
+    orders.flush()
+    producer.send(first.data)
+    first.ack()
+    import os; os.kill(os.getpid(), 15)
+    time.sleep(600)
+"""
+
+
+def committed(queue: s3mq.Queue, count: int) -> list[bytes]:
+    with queue.consumer() as consumer:
+        return [receive(consumer).data for _ in range(count)]
+
+
+@pytest.mark.parametrize("work", ["time.sleep(600)", "sum(range(10**15))", "while True: producer.send('c')"])
+def test_messages_are_committed_whatever_the_main_thread_does(python, queue, work) -> None:
+    process = python(OPEN + HOLD + "print()\n" + work)
+    line(process)
+    process.terminate()
+    assert end(process) == (-signal.SIGTERM, "", "")
+    assert committed(queue, 2) == [b"a", b"b"]
+
+
+def test_the_workers_of_a_pool_commit_their_messages(python, queue) -> None:
+    process = python("""
+        import functools, multiprocessing, s3mq
+        producer = functools.cache(lambda: s3mq.Queue("orders").producer(commit_interval=3600))
+        def work(number): producer().send(str(number))
+        with multiprocessing.get_context("fork").Pool(2) as pool:
+            pool.map(work, range(100))
+    """)
+    assert end(process) == (0, "", "")
+    assert sorted(map(int, committed(queue, 100))) == list(range(100))
+
+
+def test_acknowledgements_are_saved_and_a_held_message_keeps_its_attempt(python, store, queue) -> None:
+    send(queue, "a", "b")
+    assert end(python(FORWARD)) == (-signal.SIGTERM, "", "")
+    assert committed(store.queue("bills"), 1) == [b"a"]
+    with queue.subscribe("billing", max_redeliveries=0) as billing:
+        assert receive(billing).data == b"b"
+
+
+@pytest.mark.parametrize("store", [rule("action = 'stall'", "bills/*.parquet")], indirect=True, ids=["stall"])
+def test_no_acknowledgement_is_saved_if_messages_are_lost(python, queue) -> None:
+    send(queue, "a", "b")
+    code, _, complaints = end(python(FORWARD))
+    assert code == -signal.SIGTERM and "not committed, and lost: 1" in complaints
+    assert queue.statistics("billing").backlog == 2
+
+
+@pytest.mark.parametrize("store", [STALL, DENY], indirect=True, ids=["stall", "403"])
+def test_a_loss_is_reported_and_no_call_raises(python) -> None:
+    process = python(OPEN + HOLD + "last = producer.send('c'); print(); last.result()")
+    line(process)
+    process.terminate()
+    code, _, complaints = end(process)
+    assert code == -signal.SIGTERM
+    assert "not committed, and lost: 3" in complaints and "Traceback" not in complaints
+
+
+def test_a_subscription_is_released_while_its_event_loop_is_blocked(python, queue) -> None:
+    send(queue, "a")
+    process = python("""
+        import asyncio, time, s3mq.aio
+        async def main():
+            billing = await (await s3mq.aio.Queue.open("orders")).subscribe("billing", lease=600, ack_interval=100)
+            (await billing.poll()).ack()
+            waiting = asyncio.create_task(billing.poll())
+            await asyncio.sleep(0)
+            print()
+            time.sleep(600)
+        asyncio.run(main())
+    """)
+    line(process)
+    process.terminate()
+    assert end(process) == (-signal.SIGTERM, "", "")
+    statistics = queue.statistics("billing")
+    assert (statistics.backlog, statistics.consumers) == (0, 0)
+
+
+def test_a_forked_child_dies_alone(python, queue) -> None:
+    child = "import os\nif (pid := os.fork()) == 0: time.sleep(600)\nos.kill(pid, 15)\n"
+    process = python(OPEN + HOLD + child + "print(os.waitpid(pid, 0)[1], producer.pending); producer.close()")
+    assert end(process)[:2] == (0, "15 2\n")
+
+
+@pytest.mark.parametrize("program", ["{handler}{hold}", "{hold}{handler}"])
+def test_the_handler_of_a_program_is_kept(python, program) -> None:
+    handler = "signal.signal(signal.SIGTERM, lambda *_: print('own'))\n"
+    code = program.format(handler=handler, hold=HOLD) + "signal.raise_signal(15); producer.close()"
+    assert end(python(OPEN + code)) == (0, "own\n", "")
