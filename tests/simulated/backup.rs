@@ -160,6 +160,26 @@ async fn a_copy_begins_where_another_client_has_cleaned_the_log_meanwhile() {
 }
 
 #[s3mq_testkit::test]
+async fn a_backup_fails_if_its_checkpoints_are_cleaned_away_meanwhile() {
+    let rule = "method = 'PUT'\nkey = 'copy/t/part-*'\naction = 'delay'\ndelay_ms = 9000";
+    let store = world::start(S3::default().rule(rule)).await;
+    fill(&store).await;
+    let first_entry = format!("t/_delta_log/{:020}.json", 0);
+    store.delete(&first_entry.as_str().into()).await;
+    let backup = store.spawn(BACKUP);
+    sleep(Duration::from_secs(5)).await;
+
+    for key in keys(&store).await {
+        if key.starts_with("t/") && key.contains(".checkpoint.") {
+            store.delete(&key.as_str().into()).await;
+        }
+    }
+
+    let failed = backup.finish().await;
+    assert!(failed.exits(1).stderr.contains("cleaned its log meanwhile"));
+}
+
+#[s3mq_testkit::test]
 async fn a_file_outside_the_table_is_named_and_the_rest_is_copied() {
     let store = world::start(S3::default()).await;
     fill(&store).await;

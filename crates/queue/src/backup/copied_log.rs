@@ -57,9 +57,7 @@ impl<'a> CopiedLog<'a> {
             return Ok(None);
         };
         if checkpoint > *versions.end() || oldest > *versions.end() {
-            let problem = "another client has cleaned its log meanwhile; delete the unfinished copy, \
-                           and run the backup again";
-            return Err(lake.cannot("back up", problem.to_owned()));
+            return Err(self.cleaned_too_far());
         }
 
         // The oldest entry hasn't been written yet.
@@ -73,6 +71,20 @@ impl<'a> CopiedLog<'a> {
         }
         self.oldest = oldest;
         Ok(Some(checkpoint))
+    }
+
+    /// Fails if no reader could open the copy, since the checkpoints were cleaned away.
+    pub(super) fn check_start(&self, has_checkpoint: bool) -> Result<(), CoreError> {
+        if self.oldest > 0 && !has_checkpoint {
+            return Err(self.cleaned_too_far());
+        }
+        Ok(())
+    }
+
+    fn cleaned_too_far(&self) -> CoreError {
+        let problem = "another client has cleaned its log meanwhile; delete the unfinished copy, \
+                       and run the backup again";
+        self.source.lake.cannot("back up", problem.to_owned())
     }
 
     /// The entries that the table has lost, in words.

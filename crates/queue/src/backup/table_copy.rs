@@ -100,7 +100,9 @@ impl<'a> TableCopy<'a> {
         // A reader needs version 0 or a checkpoint to open the copy.
         let checkpoints = inventory.checkpoints.into_iter();
         let checkpoints = checkpoints.map(|(key, wanted)| transfer.file(key, wanted));
+        let objects_before = stages.copied.objects;
         stages.run_all("checkpoints", checkpoints).await?;
+        log.check_start(self.copied.objects > objects_before)?;
         self.copied.damage.extend(log.damage());
         self.copied.damage.extend(inventory.damage);
         let key = lake.prefix().join(ENTRY_DATES);
