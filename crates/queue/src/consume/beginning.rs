@@ -82,8 +82,8 @@ impl RewrittenFile {
             return Ok(());
         }
         let reason = format!(
-            "another client has rewritten its file {}, so the order of its messages is lost; start \
-             at `snapshot` to get all messages in any order, or at `latest` to get only new ones",
+            "another client may have rewritten its file {}, so the order of its messages is unknown; \
+             start at `snapshot` to get all messages in any order, or at `latest` to get only new ones",
             self.0
         );
         Err(Access::Read.refused(lake, reason))
@@ -91,7 +91,8 @@ impl RewrittenFile {
 
     pub(crate) fn warn(&self, lake: &Lake) {
         tracing::warn!(
-            "{}: another client has rewritten the file {}, so its messages may come out of order",
+            "{}: another client may have rewritten the file {}, so the order of its messages is \
+             unknown",
             lake.describe(),
             self.0
         );

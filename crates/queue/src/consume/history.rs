@@ -76,7 +76,7 @@ impl LogHistory {
                     }
                 }
             }
-            if entry.commit_id.is_none() && entry.removes.is_empty() {
+            if entry.commit_id.is_none() && entry.removes.is_empty() && !entry.is_restore {
                 let paths = entry.adds.iter().map(|add| add.path.clone());
                 history.appended.extend(paths);
             }
