@@ -154,13 +154,14 @@ pub(crate) async fn send(
         Ok(None) => {}
         Ok(Some(path)) => {
             failure.message += &format!(
-                "; send the rest of what was read from {} (possible duplicates at its start: {})",
+                "; the uncommitted messages that were read are saved in {} (possible duplicates at \
+                 its start: {}); send that file, and then any input that follows it",
                 path.display(),
                 grouped(in_doubt)
             );
         }
         Err(error) => {
-            failure.message += &format!("; the rest of what was read couldn't be saved: {error}");
+            failure.message += &format!("; the uncommitted messages couldn't be saved: {error}");
         }
     }
     Err(mark_if_interrupted(failure, stop))

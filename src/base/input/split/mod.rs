@@ -6,7 +6,7 @@ mod rows;
 use std::io;
 
 use clap::ValueEnum;
-use memchr::{memchr, memrchr};
+use memchr::{memchr, memrchr, memrchr2};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -135,9 +135,10 @@ impl Splitter {
         let whole_bytes = match self.format {
             PayloadFormat::LengthPrefixed => whole_length_prefixed(&rest, self.max_bytes),
             _ if has_ended => rest.len(),
-            // A row of CSV may go on after a line feed. Its quotes can't be trusted here, and
-            // sending the rest refuses a quote that stays open.
-            _ => memrchr(b'\n', &rest).map_or(0, |last| last + 1),
+            PayloadFormat::Lines => memrchr(b'\n', &rest).map_or(0, |last| last + 1),
+            // A row may go on after a line break. Its quotes can't be trusted here, and sending the
+            // rest refuses a quote that stays open.
+            PayloadFormat::Csv => memrchr2(b'\n', b'\r', &rest).map_or(0, |last| last + 1),
         };
         rest.truncate(whole_bytes);
         rest
@@ -397,6 +398,22 @@ mod tests {
             result.map_err(|error| error.to_string())?;
         }
         Ok(records)
+    }
+
+    #[test]
+    fn the_rest_ends_with_its_last_whole_record() {
+        for (format, input, whole) in [
+            (PayloadFormat::Lines, "a\nb\rc", "a\n"),
+            (PayloadFormat::Csv, "a\rb\rc", "a\rb\r"),
+            (
+                PayloadFormat::LengthPrefixed,
+                "\0\0\0\x01a\0\0\0\x02b",
+                "\0\0\0\x01a",
+            ),
+        ] {
+            let rest = Splitter::new(format, 100).into_rest(input.as_bytes(), false);
+            assert_eq!(rest, whole.as_bytes());
+        }
     }
 
     #[test]
