@@ -12,6 +12,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyDict, PyMapping, PyMemoryView, PyString};
 use s3mq_queue::rows::Value;
 use s3mq_queue::{Confirmation, QueueProducer};
+use tokio::time::{Instant, timeout_at};
 
 use crate::arrow::{RecordBatches, Rows};
 use crate::call::Call;
@@ -55,18 +56,25 @@ fn begin_closing(producer: &Arc<QueueProducer>) {
         .retain(|other| other.as_ptr() != Arc::as_ptr(producer));
 }
 
-/// Closes all producers without waiting for maintenance. [`unconfirmed_messages`] counts what they
-/// fail to commit.
-pub(crate) async fn close_all() {
+/// Closes all producers without waiting for maintenance. Returns how many messages aren't known to
+/// be committed by the deadline, leaving out those that an earlier outage has made fail.
+pub(crate) async fn close_all(deadline: Instant) -> u64 {
+    let mut failed_earlier = 0;
     let open = OPEN.lock().clone();
     for producer in open.iter().filter_map(Weak::upgrade) {
+        let is_running = producer.failed().now_or_never().is_none();
+        if is_running {
+            failed_earlier += producer.metrics().failed;
+        }
         begin_closing(&producer);
     }
     let closing = UNCONFIRMED.lock().clone();
     for producer in &closing {
         producer.end_upkeep_within(Duration::ZERO);
     }
-    join_all(closing.iter().map(|producer| producer.close())).await;
+    let closed = join_all(closing.iter().map(|producer| producer.close()));
+    let _ = timeout_at(deadline, closed).await;
+    unconfirmed_messages().saturating_sub(failed_earlier)
 }
 
 #[pyclass(frozen, module = "s3mq._native")]

@@ -113,10 +113,12 @@ async fn close_all() -> Option<String> {
     let begun = Instant::now();
     // The acknowledged messages may have led to those that aren't committed yet.
     let consumers = consumer::pause_all();
-    let _ = timeout_at(begun + COMMITTING, producer::close_all()).await;
-    let lost = producer::unconfirmed_messages();
-    if lost > 0 {
-        return Some(format!("messages that are not committed, and lost: {lost}"));
+    let unconfirmed = producer::close_all(begun + COMMITTING).await;
+    if unconfirmed > 0 {
+        return Some(format!(
+            "messages that may be lost, since they aren't known to be committed: {unconfirmed}; \
+             no more acknowledgements were saved"
+        ));
     }
 
     let closed = timeout_at(begun + RELEASING, consumers.close()).await;

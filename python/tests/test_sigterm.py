@@ -60,7 +60,7 @@ def test_acknowledgements_are_saved_and_a_held_message_keeps_its_attempt(python,
 def test_no_acknowledgement_is_saved_if_messages_are_lost(python, queue) -> None:
     send(queue, "a", "b")
     code, _, complaints = end(python(FORWARD))
-    assert code == -signal.SIGTERM and "not committed, and lost: 1" in complaints
+    assert code == -signal.SIGTERM and "known to be committed: 1;" in complaints
     assert queue.statistics("billing").backlog == 2
 
 
@@ -71,7 +71,24 @@ def test_a_loss_is_reported_and_no_call_raises(python) -> None:
     process.terminate()
     code, _, complaints = end(process)
     assert code == -signal.SIGTERM
-    assert "not committed, and lost: 3" in complaints and "Traceback" not in complaints
+    assert "known to be committed: 3;" in complaints and "Traceback" not in complaints
+
+
+@pytest.mark.parametrize("store", [rule("action = 'stall'\nnth = [1, 2]", "*.parquet")], indirect=True, ids=["outage"])
+def test_an_outage_that_is_over_counts_as_no_loss(python, queue) -> None:
+    process = python("""
+        import s3mq, time
+        queue = s3mq.Queue("orders", stall_timeout=3)
+        producer = queue.producer(continue_after_outage=True)
+        assert producer.send("during").exception()
+        while producer.send("after").exception(): pass
+        print()
+        time.sleep(600)
+    """)
+    line(process)
+    process.terminate()
+    code, _, complaints = end(process)
+    assert code == -signal.SIGTERM and "SIGTERM" not in complaints
 
 
 def test_a_subscription_is_released_while_its_event_loop_is_blocked(python, queue) -> None:
