@@ -19,6 +19,7 @@ __all__ = [
     "Rows",
     "Store",
     "Wakeups",
+    "close_on_sigterm",
     "closed_all",
     "fail_at_exit",
     "is_forked",

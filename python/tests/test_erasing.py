@@ -62,7 +62,7 @@ def test_an_ordered_subscription_refuses_to_begin_at_a_rewritten_file(store: Sto
 
 @pytest.mark.parametrize(
     "others",
-    [{}, {"id": 7}, {"paid at.day": 7, "order": {"cents": 7, "note": "secret"}}],
+    [{}, {"id": 7}, {"paid-at.day": 7, "order": {"cents": 7, "note": "secret"}}],
     ids=["only strings", "a number", "odd names"],
 )
 def test_no_writer_copies_strings_into_the_log(store: Store, queue: s3mq.Queue, others) -> None:
@@ -82,4 +82,4 @@ def test_no_writer_copies_strings_into_the_log(store: Store, queue: s3mq.Queue, 
         files = pa.table(earlier.get_add_actions(flatten=True))
         assert "secret" not in str(files.to_pylist())
     assert files["max.age"].drop_null().to_pylist()[0] == 40
-    assert table.to_pyarrow_table().num_rows == 3
+    assert table.to_pyarrow_dataset().count_rows() == 3

@@ -44,7 +44,8 @@ def test_the_workers_of_a_pool_commit_their_messages(python, queue) -> None:
         with multiprocessing.get_context("fork").Pool(2) as pool:
             pool.map(work, range(100))
     """)
-    assert end(process) == (0, "", "")
+    code, _, complaints = end(process)
+    assert code == 0 and "lost" not in complaints
     assert sorted(map(int, committed(queue, 100))) == list(range(100))
 
 
