@@ -61,6 +61,8 @@ class IntegrityRound:
         for _ in range(FILES):
             self.output("producer", "--rate=max", f"--messages={MESSAGES_A_FILE}")
         arguments = ["consumer", self.table, "--subscription=refuser", "--nack-rate=0.2", "--nack-delay-ms=3600000"]
+        # In an ordered subscription, a refused message rightly holds back the later ones without a key.
+        arguments += ["--subscription-type=shared"]
         arguments += [f"--max-inflight-messages={3 * MESSAGES_A_FILE}", f"--expected-messages={FILES * MESSAGES_A_FILE}"]
         consumer = Process(self.binary, self.directory, "refuser", arguments, self.store.environment())
         try:

@@ -572,9 +572,9 @@ async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<
 async fn at_random(world: &mut World) {
     world.bucket.lock().is_a_cluster = world.random.random_bool(0.5);
     world.bucket.lock().written_behind_ms = world.random.random_range(-8_000..8_000);
-    // `key_shared` always gets dead letters, since a refused message would otherwise hold back the
-    // later messages of its key for ever.
-    world.has_dead_letters = world.subscription_type == KeyShared || world.random.random_bool(0.75);
+    // Only `shared` may lack dead letters. In the other types, a refused message would then hold
+    // back later messages for ever.
+    world.has_dead_letters = world.subscription_type != Shared || world.random.random_bool(0.75);
     let has_long_leases = world.random.random_bool(0.3);
     if has_long_leases {
         world.lease = LONG_LEASE;
