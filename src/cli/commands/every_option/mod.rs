@@ -121,6 +121,16 @@ fn fault_of_flag(command: &str, sample: &Sample) -> Option<&'static str> {
 #[test]
 #[ignore = "slow"]
 fn each_flag_takes_effect_or_is_refused() {
+    // A store in the environment changes what some flags do, so the test needs a process without it.
+    if std::env::var_os("MINIO_S3_ENDPOINT").is_some() {
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        test.args(["each_flag_takes_effect_or_is_refused", "--ignored"]);
+        let output = test.env_clear().output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains("ok. 1 passed"), "{printed}");
+        return;
+    }
+
     let samples = Samples::new();
     let mut faults = Vec::new();
     for &command in RUNS {
