@@ -66,7 +66,7 @@ fn a_signal_ends_both_commands_while_the_store_is_frozen() {
     let patient = "--stall-timeout-seconds 1h --request-timeout-seconds 1h";
     let mut follower = receive(&store, &format!("--follow --subscription s {patient}")).spawn();
     let script = format!(
-        "mkfifo pipe; exec 0<>pipe; echo abc >&0; exec \"$0\" send --lake-path t --commit-interval 10ms {patient}"
+        "mkfifo pipe; exec 0<>pipe; echo abc >&0; TMPDIR=. exec \"$0\" send --lake-path t --commit-interval 10ms {patient}"
     );
     let sender = shell(&store, &script).spawn();
     follower.wait_for_line("the message", |line| (line == "abc").then_some(()));
@@ -78,8 +78,8 @@ fn a_signal_ends_both_commands_while_the_store_is_frozen() {
     // The store may have frozen before it answered the commit.
     snapshot!([masked(
         &sender.finish().failure(130),
-        "at least [01]",
-        "at least [N]"
+        r"committed: (1\)|at least 0, at most 1\); the uncommitted .*)",
+        "committed: [ONE, OR IN DOUBT])"
     )]);
     follower.finish().exits(130);
     store.signal(Signal::CONT);

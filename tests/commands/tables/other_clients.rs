@@ -396,8 +396,10 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
         &prefix(&lake),
         "--subscription=late",
     ];
-    let received = stdout(run(&mut s3mq(store, &subscribed)), 0);
-    assert_eq!(received.lines().count(), 80);
+    // The compacted file has lost its order, so a subscription has to ask for the snapshot.
+    assert_eq!(stdout(run(&mut s3mq(store, &subscribed)), 1), "");
+    let in_any_order = run(s3mq(store, &subscribed).args(["--start", "snapshot"]));
+    assert_eq!(stdout(in_any_order, 0).lines().count(), 80);
 
     // The log's own files are still lost to whoever asks for them.
     let from_the_log = run(s3mq(store, &arguments).args(["--start", "0"]));
