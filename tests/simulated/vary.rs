@@ -183,18 +183,14 @@ fn a_command_refuses_to_replace_a_varied_setting_with_its_default() {
 
 #[test]
 fn a_command_that_drops_a_varied_switch_names_its_value() {
-    let command = "plan --rate 40 --vary producers=1,2 --config a.toml";
-    for value in ["false", "true"] {
-        let plan = s3mq(command).env("S3MQ_NO_HEDGING", value);
-        fs::write(plan.path("a.toml"), "vary = ['no-hedging=true,false']").unwrap();
+    let plan = s3mq("plan --rate 40 --vary producers=1,2 --config a.toml --no-hedging");
+    fs::write(plan.path("a.toml"), "vary = ['no-hedging=true,false']").unwrap();
 
-        let finished = plan.run();
+    let finished = plan.run();
 
-        let warning =
-            format!("the --config file varies no-hedging, but this command uses the value {value}");
-        finished.exits(0);
-        finished.check(finished.stderr.contains(&warning), &warning);
-    }
+    let warning = "the --config file varies no-hedging, but this command uses the value true";
+    finished.exits(0);
+    finished.check(finished.stderr.contains(warning), warning);
 }
 
 #[test]

@@ -69,8 +69,10 @@ fn each_transport_is_repeated_with_its_own_variants_and_compared() {
         "{bench} --repeat 2 --baseline {}",
         baseline.display()
     ));
-    assert_eq!(new.exits(0).rows("summary.csv").len(), 8);
-    let result = new.json("benchmark-results/kafka-config-linger.ms-9_kafka/2/100.json");
+    // The compression belongs to the topic, so Kafka has four variants and the store two.
+    assert_eq!(new.exits(0).rows("summary.csv").len(), 12);
+    let variant = "data-compression-zstd_kafka-config-linger.ms-9_kafka";
+    let result = new.json(&format!("benchmark-results/{variant}/2/100.json"));
     assert_eq!(result["run"]["kafka"]["settings"]["linger.ms"], "9");
     new.check(
         new.said().contains("Comparison with the baseline"),
