@@ -6,7 +6,8 @@
 
 use std::io::{self, Read, Write};
 use std::os::fd::IntoRawFd;
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::SeqCst};
+use std::process;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering::SeqCst};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use pyo3::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout_at};
 
-use crate::runtime::{is_forked, runtime};
+use crate::runtime::runtime;
 use crate::{call, consumer, producer};
 
 /// The times after the signal until which messages are committed, until which subscriptions are
@@ -27,6 +28,8 @@ const LATEST_END: Duration = Duration::from_millis(4_700);
 static IS_TERMINATING: AtomicBool = AtomicBool::new(false);
 /// The pipe that wakes the closing thread; -1 until that thread is started.
 static WAKE_FD: AtomicI32 = AtomicI32::new(-1);
+/// The process that has the closing thread.
+static CLOSING_PID: AtomicU32 = AtomicU32::new(0);
 
 /// Never returns once SIGTERM has come.
 #[inline]
@@ -63,8 +66,9 @@ pub(crate) fn close_on_sigterm() -> PyResult<()> {
 
 #[allow(unsafe_code, reason = "a signal handler may only call C's functions")]
 extern "C" fn on_signal(_: libc::c_int) {
-    // A forked child has the handler, but neither the thread nor any messages of its own.
-    if is_forked() {
+    // A forked child has the handler, but neither the thread nor any messages of its own. Only the
+    // process id tells, since the signal can arrive before the handlers of the fork have run.
+    if process::id() != CLOSING_PID.load(SeqCst) {
         raise_with_default_action();
     } else if !IS_TERMINATING.swap(true, SeqCst) {
         // SAFETY: the descriptor is never closed, and the buffer has one byte.
@@ -104,6 +108,7 @@ fn start_closing_thread(runtime: &'static Runtime) -> io::Result<()> {
     };
     let thread = thread::Builder::new().name("s3mq-sigterm".to_owned());
     thread.spawn::<_, ()>(closing)?;
+    CLOSING_PID.store(process::id(), SeqCst);
     WAKE_FD.store(wake.into_raw_fd(), SeqCst);
     Ok(())
 }

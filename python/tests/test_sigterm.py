@@ -1,12 +1,14 @@
 """What SIGTERM does to a program that has set no handler."""
 
 import signal
+import sys
 
 import pytest
 from conftest import DENY, STALL, end, line, receive, rule, send
 
 import s3mq
 
+ONLY_LINUX = pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
 OPEN = "import s3mq, time; queue = s3mq.Queue('orders')\n"
 HOLD = "producer = queue.producer(commit_interval=3600); producer.send('a'); producer.send('b')\n"
 FORWARD = """
@@ -112,10 +114,20 @@ def test_a_subscription_is_released_while_its_event_loop_is_blocked(python, queu
     assert (statistics.backlog, statistics.consumers) == (0, 0)
 
 
-def test_a_forked_child_dies_alone(python, queue) -> None:
-    child = "import os\nif (pid := os.fork()) == 0: time.sleep(600)\nos.kill(pid, 15)\n"
+# `_Fork` runs no handlers, so the child is like one that gets the signal before they have run.
+@pytest.mark.parametrize("fork", ["os.fork", pytest.param("ctypes.PyDLL(None)._Fork", marks=ONLY_LINUX)])
+def test_a_forked_child_dies_alone(python, queue, fork) -> None:
+    child = f"import ctypes, os\nif (pid := {fork}()) == 0: time.sleep(600)\nos.kill(pid, 15)\n"
     process = python(OPEN + HOLD + child + "print(os.waitpid(pid, 0)[1], producer.pending); producer.close()")
     assert end(process)[:2] == (0, "15 2\n")
+
+
+@ONLY_LINUX
+def test_process_1_exits_with_143(run, queue) -> None:
+    container = ["unshare", "--map-root-user", "--pid", "--fork", "--kill-child"]
+    program = OPEN + HOLD + "import os; print(os.getpid()); os.kill(os.getpid(), 15); time.sleep(600)"
+    assert end(run(*container, sys.executable, "-c", program)) == (143, "1\n", "")
+    assert committed(queue, 2) == [b"a", b"b"]
 
 
 @pytest.mark.parametrize("program", ["{handler}{hold}", "{hold}{handler}"])
