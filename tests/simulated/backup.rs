@@ -180,23 +180,33 @@ async fn a_backup_fails_if_its_checkpoints_are_cleaned_away_meanwhile() {
 }
 
 #[s3mq_testkit::test]
-async fn a_file_outside_the_table_is_named_and_the_rest_is_copied() {
-    let store = world::start(S3::default()).await;
-    fill(&store).await;
-    let add = serde_json::json!({ "add": {
-        "path": "s3://s3mq/elsewhere/a.parquet", "size": 9, "modificationTime": 1,
-        "partitionValues": {}, "dataChange": true,
-    }});
-    let entry = format!("t/_delta_log/{:020}.json", 4).as_str().into();
-    let objects = store.store.objects();
-    objects.put(&entry, add.to_string().into()).await.unwrap();
+async fn an_outside_file_and_a_missing_deletion_vector_are_named_and_the_rest_is_copied() {
+    let vector = serde_json::json!({
+        "storageType": "u", "pathOrInlineDv": "0".repeat(20),
+        "offset": 1, "sizeInBytes": 34, "cardinality": 1,
+    });
+    for (vector, named) in [
+        (None, "elsewhere/a.parquet"),
+        (Some(vector), "deletion_vector_00000000-"),
+    ] {
+        let store = world::start(S3::default()).await;
+        fill(&store).await;
+        let add = serde_json::json!({ "add": {
+            "path": "s3://s3mq/elsewhere/a.parquet", "size": 9, "modificationTime": 1,
+            "partitionValues": {}, "dataChange": true, "deletionVector": vector,
+        }});
+        let entry = format!("t/_delta_log/{:020}.json", 4).as_str().into();
+        let objects = store.store.objects();
+        objects.put(&entry, add.to_string().into()).await.unwrap();
 
-    let backup = store.run(BACKUP).await;
+        let backup = store.run(BACKUP).await;
 
-    assert!(backup.exits(3).stderr.contains("elsewhere/a.parquet"));
-    let mut copied = keys(&store).await;
-    copied.retain(|key| key.starts_with("copy/t/part-"));
-    assert_eq!(copied.len(), 3);
+        let complaints = &backup.exits(3).stderr;
+        assert!(complaints.contains(named), "{complaints}");
+        let mut copied = keys(&store).await;
+        copied.retain(|key| key.starts_with("copy/t/part-"));
+        assert_eq!(copied.len(), 3);
+    }
 }
 
 #[s3mq_testkit::test]
