@@ -8,6 +8,7 @@ use std::time::Duration;
 use rand::prelude::*;
 use s3mq_queue::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
 use s3mq_queue::{CloseReason, StartAt};
+use s3mq_testkit::bucket::{Effect, Fault, Of};
 
 use crate::history::*;
 
@@ -31,11 +32,12 @@ enum Feature {
     LowThresholds,
     Weeks,
     ListingGaps,
+    FaultyMember,
 }
 
 /// The share of the histories that have each feature. A feature is rare if it is slow to simulate,
 /// or if it excuses the queue from many promises.
-const FEATURES: [(Feature, f64); 18] = [
+const FEATURES: [(Feature, f64); 19] = [
     (Feature::GroupCommit, 0.4),
     (Feature::Team, 0.2),
     (Feature::BusyProducers, 0.06),
@@ -54,6 +56,7 @@ const FEATURES: [(Feature, f64); 18] = [
     (Feature::LowThresholds, 0.5),
     (Feature::Weeks, 0.25),
     (Feature::ListingGaps, 0.25),
+    (Feature::FaultyMember, 0.5),
 ];
 
 pub(crate) fn history(seed: u64) -> History {
@@ -81,6 +84,33 @@ pub(crate) fn history(seed: u64) -> History {
         draw.stretch_over_weeks(&mut history);
     }
     history
+}
+
+/// Producers that choose group commit by themselves. One of them has a fault, or all have the same.
+pub(crate) fn faulty_team(seed: u64) -> History {
+    let mut draw = Draw::new(seed);
+    let mut member = Producer {
+        interval: draw.one_of(&[100, 500]) * MILLISECOND,
+        bursts: Bursts::Count(40),
+        ..Producer::default()
+    };
+    member.fault = Some(draw.fault(member.interval * 30));
+    let is_fault_shared = draw.random.random_bool(0.3);
+
+    let mut processes = Vec::new();
+    for _ in 0..draw.random.random_range(2..=5) {
+        let mut process = draw.process(Role::Producer(member.clone()));
+        process.starts_at = draw.time(0..500);
+        processes.push(process);
+        if !is_fault_shared {
+            member.fault = None;
+        }
+    }
+    History {
+        seed,
+        processes,
+        ..History::default()
+    }
 }
 
 struct Draw {
@@ -278,6 +308,7 @@ impl Draw {
             keys: self.one_of(&[0, 1, 3, 7]),
             large_from: has_large.then(|| self.random.random_range(0..messages)),
             troubles,
+            fault: None,
             ending: self.one_of(&self.endings.clone()),
         }
     }
@@ -296,18 +327,36 @@ impl Draw {
     fn add_team(&mut self, processes: &mut Vec<Process>) {
         let interval = self.one_of(&[100, 100, 500]) * MILLISECOND;
         let starts_at = self.time(0..6_000);
+        let mut fault = None;
+        if self.has(Feature::FaultyMember) {
+            fault = Some(self.fault(interval * 15));
+        }
         for _ in 0..self.random.random_range(2..=5) {
             let member = Producer {
                 group_commit: self.one_of(&[None, None, None, None, Some(false), Some(true)]),
                 interval,
                 bursts: Bursts::Count(self.one_of(&[8, 15, 25])),
                 keys: self.one_of(&[0, 3]),
+                fault: fault.take(),
                 ending: self.one_of(&self.endings.clone()),
                 ..Producer::default()
             };
             let mut process = self.process(Role::Producer(member));
             process.starts_at = starts_at + self.time(0..500);
             processes.push(process);
+        }
+    }
+
+    fn fault(&mut self, latest_begin: Duration) -> PassingFault {
+        let delay = self.time(500..15_000);
+        let fault = Fault {
+            requests: self.one_of(&[Of::Listings, Of::Reads, Of::Commits, Of::WritesOfDataFiles]),
+            effect: self.one_of(&[Effect::Unavailable, Effect::Denied, Effect::Delayed(delay)]),
+        };
+        PassingFault {
+            fault,
+            begins_after: latest_begin.mul_f64(self.random.random()),
+            length: self.time(500..15_000),
         }
     }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use s3mq_queue::{CloseReason, StartAt, SubscriptionType};
+use s3mq_testkit::bucket::Fault;
 
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
@@ -95,7 +96,17 @@ pub(crate) struct Producer {
     pub large_from: Option<usize>,
     /// The messages that handlers fail on, by their numbers.
     pub troubles: BTreeMap<usize, Trouble>,
+    pub fault: Option<PassingFault>,
     pub ending: Ending,
+}
+
+/// A fault of one producer's requests, which other processes don't have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PassingFault {
+    pub fault: Fault,
+    /// The time since the producer has opened.
+    pub begins_after: Duration,
+    pub length: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -278,6 +289,7 @@ impl Default for Producer {
             keys: 1,
             large_from: None,
             troubles: BTreeMap::new(),
+            fault: None,
             ending: Ending::Close(CloseReason::Finished),
         }
     }

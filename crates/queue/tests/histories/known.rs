@@ -52,7 +52,7 @@ fn history(processes: impl Into<Vec<Process>>) -> History {
 }
 
 #[track_caller]
-fn assert_promises_hold(history: &History) -> Record {
+pub(crate) fn assert_promises_hold(history: &History) -> Record {
     let record = run::run(history);
     if let Err(broken) = oracle::check(history, &record) {
         explain(history);

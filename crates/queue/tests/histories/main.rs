@@ -18,6 +18,7 @@
 )]
 
 mod draw;
+mod groups;
 mod history;
 mod known;
 mod oracle;

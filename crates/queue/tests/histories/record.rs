@@ -69,6 +69,8 @@ pub(crate) struct Record {
     pub file_lifetimes: Vec<Duration>,
     /// Errors that no fault of the history explains, and calls that never returned.
     pub errors: Vec<String>,
+    /// The producers that have ended because the store denied their requests.
+    pub denied_producers: Vec<usize>,
     /// How many producers have been started and haven't ended.
     pub running_producers: usize,
     /// When a producer last ended.
@@ -95,6 +97,8 @@ pub(crate) struct Message {
     pub sent_at: Moment,
     /// The version that the producer reported.
     pub confirmed_in: Option<u64>,
+    /// Whether the producer has reported that the message is surely not committed.
+    pub has_surely_failed: bool,
     pub commits: Vec<Commit>,
     /// The times for which the message was out of the table after its commit.
     pub absences: Vec<Range<Moment>>,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use twox_hash::XxHash64;
 
-use super::{Bucket, Ledger, date, refusal};
+use super::{Bucket, Ledger, Of, date, refusal};
 use crate::network;
 
 /// The point at which a simulated process freezes. Its requests then hang until the test calls
@@ -30,6 +30,21 @@ pub enum Frozen {
     Now,
 }
 
+/// What goes wrong with one kind of a process's requests.
+#[derive(Clone, Copy, Debug)]
+pub struct Fault {
+    pub requests: Of,
+    pub effect: Effect,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Unavailable,
+    Denied,
+    /// The request takes this much longer to reach the store.
+    Delayed(Duration),
+}
+
 /// One simulated process's connection to a bucket. A test can slow it down, freeze it or cut it
 /// off.
 #[derive(Debug)]
@@ -39,6 +54,7 @@ pub struct Connection<L = ()> {
     /// The network's round-trip time, which is added to each request.
     round_trip: Mutex<Duration>,
     frozen: Mutex<Frozen>,
+    fault: Mutex<Option<Fault>>,
     /// How many more requests reach the store; `None` means no limit. Further requests get a 504,
     /// as if from a gateway.
     requests_left: Mutex<Option<u32>>,
@@ -70,6 +86,13 @@ impl<L: Ledger> HttpService for Connection<L> {
         }
         let one_way = *self.round_trip.lock() / 2;
         tokio::time::sleep(one_way + delay).await;
+
+        match self.effect_on(&request) {
+            Some(Effect::Unavailable) => return Ok(refusal(503, "ServiceUnavailable")),
+            Some(Effect::Denied) => return Ok(refusal(403, "AccessDenied")),
+            Some(Effect::Delayed(time)) => tokio::time::sleep(time).await,
+            None => {}
+        }
 
         if is_put {
             self.reach(Frozen::BeforeAPut);
@@ -116,6 +139,7 @@ impl<L: Ledger> Connection<L> {
             number: bucket.lock().connections,
             round_trip: Mutex::default(),
             frozen: Mutex::new(Frozen::No),
+            fault: Mutex::default(),
             requests_left: Mutex::default(),
             requests_sent: Mutex::default(),
             frozen_changed: Notify::new(),
@@ -140,6 +164,10 @@ impl<L: Ledger> Connection<L> {
         self.frozen_changed.notify_waiters();
     }
 
+    pub fn set_fault(&self, fault: Option<Fault>) {
+        *self.fault.lock() = fault;
+    }
+
     /// Lets this many more requests through. Later requests get a 504, until `reconnect`.
     pub fn cut_off_after(&self, requests: u32) {
         *self.requests_left.lock() = Some(requests);
@@ -151,6 +179,11 @@ impl<L: Ledger> Connection<L> {
 
     pub fn reconnect(&self) {
         *self.requests_left.lock() = None;
+    }
+
+    fn effect_on(&self, request: &Parts) -> Option<Effect> {
+        let fault = (*self.fault.lock())?;
+        fault.requests.includes(request).then_some(fault.effect)
     }
 
     /// Counts a request, and returns whether it gets through to the store.

@@ -23,7 +23,7 @@ use http::{Method, Response};
 use object_store::client::HttpResponse;
 use s3mq_seam::random;
 
-pub use connection::{Connection, Frozen};
+pub use connection::{Connection, Effect, Fault, Frozen};
 pub use notifications::{Notifications, Stream};
 
 /// Callbacks through which a test observes the bucket's writes and deletions, and alters its
@@ -140,11 +140,14 @@ impl Counts {
     }
 }
 
-/// The requests that an outage affects.
+/// The requests that an outage or a fault affects.
 #[derive(Clone, Copy, Debug)]
 pub enum Of {
     All,
     Writes,
+    WritesOfDataFiles,
+    Commits,
+    Listings,
     /// Reads of objects. Listings still work.
     Reads,
     ReadsOfDataFiles,
@@ -157,15 +160,19 @@ impl Of {
     fn includes(self, request: &Parts) -> bool {
         let key = key_of(request);
         let is_read = matches!(request.method, Method::GET | Method::HEAD);
+        let is_write = request.method == Method::PUT;
+        let is_in_log = key.contains("/_delta_log/");
+        let is_data_file = key.ends_with(".parquet") && !is_in_log;
         match self {
             Self::All => true,
             Self::ReadsOfRanges => request.headers.contains_key("range"),
             Self::ReadsOfKey(end) => is_read && key.ends_with(end),
-            Self::Writes => request.method == Method::PUT,
+            Self::Writes => is_write,
+            Self::WritesOfDataFiles => is_write && is_data_file,
+            Self::Commits => is_write && is_in_log && key.ends_with(".json"),
+            Self::Listings => is_read && key.is_empty(),
             Self::Reads => is_read && !key.is_empty(),
-            Self::ReadsOfDataFiles => {
-                is_read && key.ends_with(".parquet") && !key.contains("/_delta_log/")
-            }
+            Self::ReadsOfDataFiles => is_read && is_data_file,
         }
     }
 }

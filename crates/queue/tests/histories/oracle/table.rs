@@ -13,6 +13,10 @@ pub(super) fn commits(oracle: &Oracle<'_>) -> Checked {
     for (id, message) in messages {
         let versions: Vec<u64> = message.commits.iter().map(|one| one.version).collect();
         require!(versions.len() <= 1, "{id:?} is in {versions:?}");
+        require!(
+            versions.is_empty() || !message.has_surely_failed,
+            "{id:?} has surely failed, and is in {versions:?}"
+        );
         if let Some(confirmed) = message.confirmed_in {
             require!(
                 versions == [confirmed],

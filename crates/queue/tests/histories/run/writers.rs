@@ -1,16 +1,18 @@
 //! Producers and rounds of maintenance.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::{Confirmation, Error, QueueProducer};
+use s3mq_testkit::bucket::{Connection, Effect};
 use tokio::time::{sleep, timeout};
 
-use super::World;
 use super::preview::RoundStart;
 use super::store::version_of;
-use crate::history::{Bursts, Cron, LARGE_BYTES, Maintainer, Producer};
-use crate::record::{Id, Message, Moment, Round};
+use super::{Client, World};
+use crate::history::{Bursts, Cron, LARGE_BYTES, Maintainer, PassingFault, Producer};
+use crate::record::{Id, Message, Moment, Record, Round};
 
 /// A writer is starved if it takes this much longer than its own pauses.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -32,9 +34,15 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
         Ok(Ok(())) => {}
         Ok(Err(error)) if has_lost_first_commit(world, process, &error) => {}
         Ok(Err(error)) if has_met_foreign_cleanup(world, commit_began(world, process), &error) => {}
+        Ok(Err(error)) if is_denied(plan, &error) => world.record().denied_producers.push(process),
         Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
         Err(_) => world.fail(format!("p{process} never gets its turn")),
     }
+}
+
+fn is_denied(plan: &Producer, error: &Error) -> bool {
+    let effect = plan.fault.map(|passing| passing.fault.effect);
+    effect == Some(Effect::Denied) && error.to_string().contains("AccessDenied")
 }
 
 /// Whether a producer rightly reports that both the file and the entry of its first commit are gone.
@@ -98,30 +106,69 @@ async fn run_producer(
         .count_requests(&client, "opening a producer", builder.open())
         .await?;
 
+    if let Some(passing) = plan.fault {
+        impose(world, client.connection.clone(), passing);
+    }
+
     let mut confirmations = Vec::new();
+    let sending = send_bursts(world, &client, &producer, plan, process, &mut confirmations);
+    let sent = sending.await;
+
+    let close = async move { producer.close().await };
+    let closed = client.end(plan.ending, close).await;
+    for (number, confirmation) in confirmations.iter().enumerate() {
+        if closed.is_some() || confirmation.is_committed() {
+            let outcome = confirmation.version().await;
+            let mut record = world.record();
+            let message = record.message(Id { process, number });
+            match outcome {
+                Ok(version) => message.confirmed_in = Some(version),
+                Err(error) => message.has_surely_failed = !error.is_in_doubt(),
+            }
+        }
+    }
+    sent?;
+    if closed.transpose()?.is_some() {
+        record_upkeep(world, process, plan, began);
+    }
+    Ok(())
+}
+
+/// Lets a fault come and go. The oracle allows for it as for an outage.
+fn impose(world: &World, connection: Arc<Connection<Record>>, passing: PassingFault) {
+    let begins_at = world.record().now() + passing.begins_after;
+    let mut ends_at = begins_at + passing.length;
+    if let Effect::Delayed(delay) = passing.fault.effect {
+        ends_at += delay;
+    }
+    world.record().outages.push(begins_at..ends_at);
+    tokio::spawn(async move {
+        sleep(passing.begins_after).await;
+        connection.set_fault(Some(passing.fault));
+        sleep(passing.length).await;
+        connection.set_fault(None);
+    });
+}
+
+async fn send_bursts(
+    world: &World,
+    client: &Client,
+    producer: &QueueProducer,
+    plan: &Producer,
+    process: usize,
+    confirmations: &mut Vec<Confirmation>,
+) -> Result<(), Error> {
     while has_more_to_send(world, plan, confirmations.len()) {
         for _ in 0..plan.messages_per_burst {
             let number = confirmations.len();
-            confirmations.push(send(world, &producer, plan, Id { process, number }).await?);
+            confirmations.push(send(world, producer, plan, Id { process, number }).await?);
         }
         if !plan.silence.is_zero() {
             world
-                .count_requests(&client, "a quiet producer's commit", producer.flush())
+                .count_requests(client, "a quiet producer's commit", producer.flush())
                 .await?;
         }
         sleep(plan.interval + plan.silence).await;
-    }
-
-    let close = async move { producer.close().await };
-    let has_closed = client.end(plan.ending, close).await.transpose()?.is_some();
-    for (number, confirmation) in confirmations.iter().enumerate() {
-        if has_closed || confirmation.is_committed() {
-            let version = confirmation.version().await?;
-            world.record().message(Id { process, number }).confirmed_in = Some(version);
-        }
-    }
-    if has_closed {
-        record_upkeep(world, process, plan, began);
     }
     Ok(())
 }
