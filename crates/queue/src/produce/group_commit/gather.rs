@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::peers::{AwaitedPeer, PeerProducers};
 use crate::data::stamps::ProducerStamps;
@@ -26,9 +26,6 @@ const MIN_PAUSE: Duration = Duration::from_millis(1);
 /// gathered longer ago. Retention may delete an old file that no commit adds, so such a file is
 /// left to its own producer.
 const STALE_AFTER: Duration = Duration::from_secs(30);
-/// How long a member that closes waits for its LIST.
-const CLOSING_LIST_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// A stored file of another producer.
 #[derive(Debug)]
 struct GatheredFile {
@@ -114,15 +111,15 @@ impl FileGatherer {
         Ok(())
     }
 
-    /// Adds the files that are stored by now, without waiting for any. A LIST that fails or is slow
-    /// is given up, since our own files can be committed without it.
-    pub(super) async fn gather_stored(&mut self, versions: RangeInclusive<u64>) {
+    /// Adds the files that are stored by now, without waiting for any.
+    pub(super) async fn gather_stored(
+        &mut self,
+        versions: RangeInclusive<u64>,
+    ) -> Result<(), CoreError> {
         self.begin();
-        let listed = timeout(CLOSING_LIST_TIMEOUT, self.list(&versions)).await;
-        if !matches!(listed, Ok(Ok(()))) {
-            tracing::debug!(?listed, "closing without a LIST of the group's files");
-        }
+        self.list(&versions).await?;
         self.forget_before(*versions.start());
+        Ok(())
     }
 
     /// The gathered files, sorted by producer and sequence number.

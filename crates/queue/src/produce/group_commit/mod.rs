@@ -64,9 +64,32 @@ const MAX_VERSIONS_AGO: u64 = 8;
 /// How long a producer waits for the leader to commit its file at most, in commit intervals.
 const LEADER_TIMEOUT_INTERVALS: u32 = 3;
 
-/// A leader that has joined by itself waits at least this long for a LIST, since a LIST may take
+/// A producer that has joined by itself waits at least this long for a LIST, since a LIST may take
 /// much longer than a PUT.
 const MIN_LIST_PATIENCE: Duration = Duration::from_millis(500);
+
+/// Runs `gathering`, which waits for other producers for `longest_wait` at most. Returns false if a
+/// producer that has joined by itself gives it up. Such a producer needs no LIST outside the group,
+/// so joining must not make it depend on one.
+async fn is_listed(
+    gathering: impl Future<Output = Result<(), CoreError>>,
+    membership: Option<&Membership>,
+    put_time: Duration,
+    longest_wait: Duration,
+) -> Result<bool, CoreError> {
+    let Some(membership) = membership else {
+        gathering.await?;
+        return Ok(true);
+    };
+    let patience = membership.patience(put_time).max(MIN_LIST_PATIENCE);
+    let gathered = timeout(longest_wait + patience, gathering).await;
+    if matches!(gathered, Ok(Ok(()))) {
+        return Ok(true);
+    }
+    tracing::debug!(?gathered, "committing without a LIST of the group's files");
+    membership.list_failed();
+    Ok(false)
+}
 
 /// The latest version that a producer knows of. Its next file is announced with this version.
 #[derive(Clone, Debug)]
@@ -335,8 +358,7 @@ impl GroupCommit {
             }
         }
         if self.is_closing_member() {
-            self.gatherer.gather_stored(self.gathered_versions()).await;
-            self.take_gathered().await;
+            self.gather_stored().await?;
         }
 
         self.commit_id = random::id();
@@ -482,19 +504,20 @@ impl GroupCommit {
         self.hints = None;
         let versions = self.gathered_versions();
         let gathering = self.gatherer.gather(own, versions, longest_wait);
-        if let Some(membership) = &self.membership {
-            // A producer needs no LIST outside the group, so joining must not make it depend on one.
-            let patience = membership.patience(self.put_time).max(MIN_LIST_PATIENCE);
-            let gathered = timeout(longest_wait + patience, gathering).await;
-            if !matches!(gathered, Ok(Ok(()))) {
-                tracing::debug!(?gathered, "committing without a LIST of the group's files");
-                membership.list_failed();
-                return Ok(());
-            }
-        } else {
-            gathering.await?;
+        let membership = self.membership.as_deref();
+        if is_listed(gathering, membership, self.put_time, longest_wait).await? {
+            self.take_gathered().await;
         }
-        self.take_gathered().await;
+        Ok(())
+    }
+
+    /// As a closing member, collects the files that others have stored.
+    async fn gather_stored(&mut self) -> Result<(), CoreError> {
+        let gathering = self.gatherer.gather_stored(self.gathered_versions());
+        let membership = self.membership.as_deref();
+        if is_listed(gathering, membership, self.put_time, Duration::ZERO).await? {
+            self.take_gathered().await;
+        }
         Ok(())
     }
 
