@@ -99,9 +99,12 @@ pub(crate) fn faulty_team(seed: u64) -> History {
 
     let mut processes = Vec::new();
     for _ in 0..draw.random.random_range(2..=5) {
-        let mut process = draw.process(Role::Producer(member.clone()));
-        process.starts_at = draw.time(0..500);
-        processes.push(process);
+        processes.push(Process {
+            starts_at: draw.time(0..500),
+            // Far from the store, the luck of the races would hide the fault's effect.
+            round_trip: draw.time(1..20),
+            role: Role::Producer(member.clone()),
+        });
         if !is_fault_shared {
             member.fault = None;
         }

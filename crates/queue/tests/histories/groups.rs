@@ -12,7 +12,8 @@ const TIME_TO_NOTICE: Duration = SECOND.saturating_mul(3);
 #[test]
 fn seeds_joining_a_group_makes_no_fault_worse() {
     let mut failures = Vec::new();
-    for seed in s3mq_testkit::seeds(0..30) {
+    // Each seed runs two histories with many commits.
+    for seed in s3mq_testkit::seeds(0..30).step_by(4) {
         let history = crate::draw::faulty_team(seed);
         let by_default = assert_promises_hold(&history);
         let alone = assert_promises_hold(&without_group_commit(&history));
