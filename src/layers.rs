@@ -24,10 +24,9 @@ use crate::results::events::Event;
 use crate::run::roles::bench_link::EarlyEnd;
 use crate::run::roles::consumer::{Sink, consume};
 use crate::run::roles::producer::{Shutdown, produce};
-use crate::spec::client::Client;
 use crate::spec::options::{CommitInterval, PollPolicy};
 use crate::spec::settings::{ConsumerSettings, ProducerSettings};
-use crate::spec::{QueueSpec, RunSpec, TableSpec, Target, Topic};
+use crate::spec::{ClientSpec, QueueSpec, RunSpec, TableSpec, Target, Topic};
 use crate::transport::Topic as _;
 use crate::transport::delta::{Rows, Table};
 
@@ -100,20 +99,22 @@ impl Roles {
     }
 
     fn spec(&self) -> RunSpec {
-        let mut table = TableSpec::new(CommitInterval::Ms(self.commit_interval.as_millis() as u64));
-        table.data_encoding = self.producer.data_encoding;
-        table.poll = PollPolicy::Fixed;
-        table.set_poll_interval(Some(self.poll_interval.as_millis() as u64));
         let queue = QueueSpec {
             notifications: true,
             ..QueueSpec::default()
         };
+        let interval = CommitInterval::Ms(self.commit_interval.as_millis() as u64);
+        let mut table = TableSpec::new(ClientSpec::S3mq(queue), interval);
+        table.given_checkpoint_interval = Some(0);
+        table.data_encoding = self.producer.data_encoding;
+        table.poll = PollPolicy::Fixed;
+        table.set_poll_interval(Some(self.poll_interval.as_millis() as u64));
         let topic = Topic {
             message: self.message.clone(),
             compression: self.producer.data_compression,
             ..Topic::default()
         };
-        let mut spec = RunSpec::new(topic, Target::delta(table, Client::S3mq, queue));
+        let mut spec = RunSpec::new(topic, Target::delta(table));
         spec.timing.warmup_seconds = self.warmup.as_secs_f64();
         spec
     }

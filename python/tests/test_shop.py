@@ -163,7 +163,7 @@ def test_the_shop_bills_each_order_that_got_a_200_in_order(run: Run, store: Stor
                 freeze(shop, dice.choice(CONSUMERS))
                 outage(shop, proxy)
         shop.until_all_is_billed()
-        assert "s3mq_store_unanswered_seconds" in services.request("GET", "/metrics")[1]
+        assert "s3mq_store_unanswered_seconds_total" in services.request("GET", "/metrics")[1]
         for process in shop.running.values():
             process.terminate()
         # uvicorn raises the signal again once it has stopped.

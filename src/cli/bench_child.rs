@@ -15,7 +15,7 @@ use crate::run::roles::process::{Connect, Process, report_failure, until_stopped
 use crate::spec::client::Client;
 use crate::spec::role::{Kind, Role};
 use crate::transport::Topic;
-use crate::transport::delta::{Preload, Table, connect_store};
+use crate::transport::delta::{Preload, Table, connect_store, table_of};
 use crate::transport::kafka::Cluster;
 use s3mq_queue::storage::LakePath;
 
@@ -100,13 +100,15 @@ async fn consume<T: Topic>(role: &Role, connect: Connect<'_, T>) -> Result<Exit,
 
 async fn preload(role: &Role, connect: Connect<'_, Table>) -> Result<Exit, Failure> {
     let Process { stop, quiet, .. } = Process::in_bench()?;
+    let table = table_of(&role.spec)?;
     let work = async {
         let mut queue = connect.await?.queue;
-        let spec = &role.spec;
-        if spec.client() == Some(Client::Deltalake) {
+        if table.client() == Client::Deltalake {
             queue = queue.for_deltalake();
         }
-        Preload::new(role).run(queue, stop.clone(), quiet).await
+        Preload::new(role, table)
+            .run(queue, stop.clone(), quiet)
+            .await
     };
     until_stopped(&stop, work).await
 }

@@ -199,7 +199,7 @@ fn run_on_new_runtime(command: Work) -> Result<Exit, Failure> {
         Ok(outcome) => outcome,
         Err(error) => Err(Failure::runtime(format!("a defect of s3mq: {error}"))),
     };
-    runtime.block_on(s3mq_queue::leases_released());
+    runtime.block_on(s3mq_queue::command::Lease::all_released());
 
     // The runtime is never shut down. A shutdown would wait for threads that are blocked by the
     // disk or the network. It would also drop tasks that threads of delta-rs's kernel wait for, and

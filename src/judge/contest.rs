@@ -60,8 +60,7 @@ impl Entrant<'_> {
     fn commits_less_than(&self, other: &Self) -> bool {
         let own = &self.run.info.spec;
         let others = &other.run.info.spec;
-        own.client() == others.client()
-            && own.commit_interval().ms() > others.commit_interval().ms()
+        own.client() == others.client() && own.commit_ms() > others.commit_ms()
     }
 
     /// Whether this undecided run would be among the picks if it passed.

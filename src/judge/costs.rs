@@ -49,7 +49,7 @@ pub(crate) fn pair_runs(kafka: &mut Run, on_stores: &mut [&mut Run]) {
             run.rate() == kafka.rate(),
             run.outcome() == Outcome::Sustained,
             spec.queue().is_some(),
-            spec.commit_interval().ms(),
+            spec.commit_ms(),
         )
     });
     let Some(closest) = closest else {

@@ -62,7 +62,7 @@ impl Run {
             .saturating_sub(producers)
             .max(1);
         let measured = self.measured.producer.sending_seconds * producers as f64 / files as f64;
-        match self.info.spec.commit_interval().ms() {
+        match self.info.spec.commit_ms() {
             Some(interval_ms) => measured.min(interval_ms as f64 / 1e3),
             None => measured,
         }
@@ -73,7 +73,7 @@ impl Run {
     /// messages aren't spread evenly over the interval.
     pub(crate) fn floor_seconds(&self, percentile: f64) -> Option<f64> {
         let requests_seconds = requests_floor_us(&self.measured)? / 1e6;
-        if self.info.spec.commit_interval().ms().is_none() {
+        if self.info.spec.commit_ms().is_none() {
             return Some(requests_seconds);
         }
 
@@ -88,7 +88,7 @@ impl Run {
 
     /// The floor of the mean latency, in microseconds.
     pub(crate) fn mean_floor_us(&self) -> Option<f64> {
-        let interval_us = self.info.spec.commit_interval().ms().unwrap_or(0) as f64 * 1e3;
+        let interval_us = self.info.spec.commit_ms().unwrap_or(0) as f64 * 1e3;
         let wait_us = waiting_us(&self.measured, interval_us)?;
         let requests_us = requests_floor_us(&self.measured)?;
         Some(wait_us + requests_us)

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use crate::base::units::grouped;
 use crate::judge::sweep::Sweep;
-use crate::judge::words::interval_name;
 use crate::results::scope::Scope;
 use crate::results::settings::{differing_settings, display_name};
 use crate::spec::setting::Setting;
@@ -126,7 +125,7 @@ fn phrase(field: &str, sweep: &Sweep) -> Phrase {
             };
             format!("{value} {noun}")
         }
-        Some(Setting::CommitInterval) => interval_name(info.spec.commit_interval()),
+        Some(Setting::CommitInterval) => info.interval_name(),
         Some(Setting::Duration) => format!("runs of {} s", info.spec.timing.duration),
         Some(Setting::MessageSize) => {
             format!("{} bytes", grouped(info.spec.topic.message.bytes() as u64))

@@ -97,6 +97,14 @@ impl Run {
         }
     }
 
+    /// Whether the producers shared their commits. Producers that chose by themselves count as
+    /// having done so if most of their data files were stored for that.
+    pub(crate) fn has_group_commit(&self) -> bool {
+        let producer = &self.measured.producer;
+        let given = self.info.spec.group_commit().as_option();
+        given.unwrap_or(2 * producer.grouped_files > producer.files)
+    }
+
     /// Judges a run that a bench has just made, by the goals that it was made with.
     pub(crate) fn just_measured(info: &RunInfo, measured: StepReport) -> Self {
         let result = RunResult {

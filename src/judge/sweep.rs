@@ -131,7 +131,7 @@ impl Sweep {
     pub(crate) fn series(&self, sweeps: &[Self]) -> String {
         let own_set = sweeps.iter().filter(|sweep| sweep.set == self.set);
         if span_variants(own_set.map(Self::info)) {
-            format!("{}, {}", self.set, self.info().variant_name())
+            format!("{}, {}", self.set, self.info().origin.variant)
         } else {
             self.set.clone()
         }

@@ -19,7 +19,7 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
     group_by_variant(&mut runs);
     let mut sweeps: Vec<Sweep> = Vec::new();
     for mut run in runs {
-        run.name = run.info().variant_name();
+        run.name = run.info().origin.variant.to_string();
         let first_option = run.variant.options.first();
         run.is_named_by_interval =
             first_option.is_some_and(|option| option.setting == Setting::CommitInterval);

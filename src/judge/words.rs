@@ -1,10 +1,10 @@
 //! What sentences call a run's store, its prices and its settings.
 
 use super::run::Run;
+use crate::spec::GroupCommit;
 use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
-use crate::spec::setting::Setting;
 use crate::spec::store::StoreKind;
 
 impl Run {
@@ -120,20 +120,18 @@ impl RunInfo {
         }
     }
 
-    /// Names the variant. A bench turns group commit on by itself for some variants, so the name
-    /// mentions it.
-    pub(crate) fn variant_name(&self) -> String {
-        let mut name = self.origin.variant.to_string();
-        if self.spec.has_group_commit() && self.origin.variant.get(Setting::GroupCommit).is_none() {
-            name += " with group commit";
+    /// Names the commit interval, or what takes its place on Kafka.
+    pub(crate) fn interval_name(&self) -> String {
+        match self.spec.commit_interval() {
+            Some(interval) => interval_name(interval),
+            None => "Kafka's own batches".to_owned(),
         }
-        name
     }
 
     /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.
     pub(crate) fn commits_name(&self) -> String {
-        let mut name = interval_name(self.spec.commit_interval());
-        if self.spec.has_group_commit() {
+        let mut name = self.interval_name();
+        if self.spec.group_commit() == GroupCommit::On {
             name += " with group commit";
         }
         name

@@ -1,9 +1,9 @@
 //! The settings that every answer states, because its figures mean nothing without them: the size
 //! of the messages, how long they are batched, and the client.
 
+use super::sweep::Sweep;
 use crate::base::amounts::listed;
 use crate::base::units::grouped;
-use crate::judge::words::interval_name;
 use crate::spec::info::RunInfo;
 use crate::spec::kafka::KafkaInfo;
 use crate::spec::variant::distinct;
@@ -27,8 +27,17 @@ pub(crate) fn planned_workload_clause(info: &RunInfo) -> String {
     parts.join(", ")
 }
 
+/// The settings of each system, with the choice of group commit that its producers have made.
+pub(crate) fn settings_as_chosen(sweeps: &[Sweep]) -> Vec<String> {
+    let mut infos = Vec::new();
+    for run in sweeps.iter().flat_map(Sweep::runs) {
+        infos.push(run.info.with_group_commit(run.has_group_commit()));
+    }
+    settings_of_each_system(&Vec::from_iter(&infos))
+}
+
 /// A clause for each of several systems, such as `s3mq: commit interval 600 ms, with group commit`.
-pub(crate) fn settings_of_each_system(runs: &[&RunInfo]) -> Vec<String> {
+fn settings_of_each_system(runs: &[&RunInfo]) -> Vec<String> {
     let systems = by_system(runs);
     if systems.len() == 1 {
         return Vec::new();
@@ -71,14 +80,11 @@ fn settings(runs: &[&RunInfo]) -> Vec<String> {
         return settings_of_kafka(&clusters);
     }
 
-    let intervals = runs
-        .iter()
-        .map(|run| interval_name(run.spec.commit_interval()));
+    let intervals = runs.iter().map(|run| run.interval_name());
     let mut phrases = vec![match one_or_two(intervals) {
         Some(interval) => format!("commit interval {interval}"),
         None => "several commit intervals".to_owned(),
     }];
-    // A bench may have turned group commit on by itself.
     match distinct(runs.iter().map(|run| run.spec.has_group_commit()))[..] {
         [true] => phrases.push("with group commit".to_owned()),
         [_, _] => phrases.push("partly with group commit".to_owned()),

@@ -6,7 +6,7 @@ use super::log_age_table::log_age_table;
 use super::sweep_notes::{kafka_settings, sweep_notes};
 use super::table::{Row, table_of_outcomes};
 use crate::console::terminal::{Styled, wrap_if_terminal};
-use crate::judge::{Comparison, Kind, ResultSet, Run, Sweep, interval_name};
+use crate::judge::{Comparison, Kind, ResultSet, Run, Sweep};
 use crate::report::answer::Tone;
 use crate::results::record::ComparedFigure;
 use crate::results::result::StepReport;
@@ -30,9 +30,9 @@ pub(crate) fn details(results: &ResultSet) -> String {
 /// The tables and notes of one sweep.
 pub(crate) fn render_sweep(info: &RunInfo, runs: &[Run]) -> String {
     let mut parts = vec![sweep_notes(info, runs)];
-    if runs.iter().all(|run| run.measured.has_store()) {
+    if let Some(table) = info.spec.table() {
         parts.extend([
-            log_age_table(info.spec.preload_versions(), runs),
+            log_age_table(table.preload_versions, runs),
             cost_table(info, runs),
         ]);
     }
@@ -201,7 +201,7 @@ fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
     if let Some(kafka) = sweep.info().spec.kafka() {
         line.push_str(&format!(", {}", kafka_settings(kafka)));
     } else if !matches!(kind, Kind::Tuning) {
-        let interval = interval_name(sweep.info().spec.commit_interval());
+        let interval = sweep.info().interval_name();
         line.push_str(&format!(", commit interval: {interval}"));
     }
 

@@ -123,7 +123,7 @@ impl SummaryRow {
         add_other_times(&mut row, &run.measured);
         add_requests(&mut row, &run.measured);
         add_memory_and_stalls(&mut row, &run.measured);
-        add_settings(&mut row, info, &run.measured);
+        add_settings(&mut row, run);
         add_transport(&mut row, info, &run.measured);
         add_catch_up(&mut row, &run.measured);
         add_confidence(&mut row, &run.measured);
@@ -312,18 +312,20 @@ fn add_memory_and_stalls(row: &mut SummaryRow, step: &StepReport) {
     row.share("consumer_rss_growth", step.rss_growth.consumer);
 }
 
-fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
+fn add_settings(row: &mut SummaryRow, run: &Run) {
+    let info = &run.info;
+    let step = &run.measured;
     let spec = &info.spec;
     row.text("store", &info.environment.store);
     row.text("begun", &info.origin.begun);
     row.count("producers", spec.topic.producers.into());
     row.count("consumers", spec.consumers().into());
     row.count("tables", spec.topic.tables.into());
-    match spec.commit_interval() {
+    match spec.stored_table().commit_interval {
         CommitInterval::Ms(ms) => row.count("autocommit_duration_ms", ms),
         CommitInterval::Auto => row.text("autocommit_duration_ms", "auto"),
     }
-    row.flag("group_commit", spec.has_group_commit());
+    row.flag("group_commit", run.has_group_commit());
     let keys = info.key_profile().map_or(0, |keys| keys.count());
     row.count("keys", keys.into());
     row.text("partition_by", &value_name(&spec.topic.partition_by));

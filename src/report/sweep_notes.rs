@@ -12,6 +12,7 @@ use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::kafka::KafkaInfo;
 use crate::spec::options::CommitInterval;
+use crate::spec::{GroupCommit, TableSpec, Target};
 
 /// The common configuration, and notes such as those on lost, duplicated or reordered messages.
 pub(super) fn sweep_notes(info: &RunInfo, runs: &[Run]) -> String {
@@ -37,13 +38,9 @@ fn heading(info: &RunInfo, runs: &[Run]) -> String {
         .find_map(|run| run.measured.producer.store_server.as_ref())
         .unwrap_or(&info.environment.store);
     let messages = describe_messages(info);
-    let settings = match info.spec.kafka() {
-        Some(kafka) => kafka_settings(kafka),
-        None => format!(
-            "{}, client {}",
-            describe_commits(info),
-            info.spec.client().unwrap_or_default()
-        ),
+    let settings = match &info.spec.target {
+        Target::Kafka(kafka) => kafka_settings(kafka),
+        Target::Delta(table) => format!("{}, client {}", describe_commits(table), table.client()),
     };
     format!(
         "{store}, {messages}, {settings}, begun {}:\n",
@@ -64,13 +61,14 @@ fn describe_messages(info: &RunInfo) -> String {
     }
 }
 
-fn describe_commits(info: &RunInfo) -> String {
-    let together = if info.spec.has_group_commit() {
+fn describe_commits(table: &TableSpec) -> String {
+    let group_commit = table.queue().map(|queue| queue.group_commit);
+    let together = if group_commit == Some(GroupCommit::On) {
         " of all producers together"
     } else {
         ""
     };
-    match info.spec.commit_interval() {
+    match table.commit_interval {
         CommitInterval::Ms(ms) => format!("a commit{together} every {ms} ms"),
         CommitInterval::Auto => format!("commits{together} as fast as the store takes them"),
     }

@@ -300,6 +300,9 @@ pub struct ProducerSummary {
     pub held_up_seconds: f64,
     /// Data files.
     pub files: u64,
+    /// The data files that were stored for group commit. Results before 0.3.0 lack the field.
+    #[serde(default)]
+    pub grouped_files: u64,
     /// Bytes of the messages, before they are encoded and compressed.
     pub data_bytes: u64,
     /// Bytes of the data files. On Kafka, the approximate bytes of the requests if the client

@@ -6,7 +6,7 @@ use crate::spec::info::{Deadlines, RunInfo, RunOrigin};
 use crate::spec::kafka::STICKY_MS;
 use crate::spec::options::{CommitInterval, defaults};
 use crate::spec::workload::Padding;
-use crate::spec::{RunSpec, Timing};
+use crate::spec::{GroupCommit, RunSpec, Timing};
 
 /// What a comparison of settings covers.
 #[derive(Clone, Copy, PartialEq)]
@@ -58,6 +58,12 @@ fn blank_what_never_counts(info: &mut RunInfo) {
     if !info.is_compressed() {
         info.spec.topic.message.payload = Padding::Random;
     }
+    // Producers that are too few to join a group commit as they do without the choice.
+    if !info.spec.has_group_commit()
+        && let Some(queue) = info.spec.queue_mut()
+    {
+        queue.group_commit = GroupCommit::Off;
+    }
     if let Some(kafka) = info.spec.kafka_mut() {
         kafka.librdkafka_version.clear();
         // s3mq derives this property from `linger.ms`, and older builds didn't record it.
@@ -89,14 +95,14 @@ fn blank_what_tune_varies(spec: &mut RunSpec) {
         table.poll_interval_ms = 0.0;
     }
     if let Some(queue) = spec.queue_mut() {
-        queue.has_group_commit = false;
+        queue.group_commit = GroupCommit::Off;
     }
 }
 
 /// Blanks the settings that a client fixes, or for which each client has its own default.
 pub(super) fn blank_defaults_of_client(spec: &mut RunSpec) {
     if let Some(table) = spec.table_mut() {
-        table.checkpoint_interval = 0;
+        table.given_checkpoint_interval = Some(0);
         table.poll_interval_ms = 0.0;
     }
     if let Some(queue) = spec.queue_mut() {

@@ -9,7 +9,6 @@ use crate::base::system::machine::Machine;
 use crate::results::result::StepReport;
 use crate::results::scope::{Scope, blank_defaults_of_client};
 use crate::spec::Topic;
-use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::options::PollPolicy;
 use crate::spec::setting::option_of_field;
@@ -117,7 +116,7 @@ impl Settings {
     /// Rounds the warm-up up to whole commit intervals.
     fn round_warmup(&mut self) {
         let spec = &mut self.info.spec;
-        let interval = spec.commit_interval().as_duration().as_secs_f64();
+        let interval = spec.batch_interval().as_secs_f64();
         spec.timing.warmup_seconds =
             (spec.timing.warmup_seconds / interval - 1e-9).ceil() * interval;
     }
@@ -244,14 +243,14 @@ pub(crate) fn differing_settings(runs: &[Settings], scope: Scope) -> BTreeSet<St
 
 /// Whether the user has chosen none of the settings in which clients have different defaults.
 fn has_defaults_of_client(info: &RunInfo) -> bool {
-    if info.spec.given_checkpoint_interval().is_some() {
-        return false;
-    }
-    match info.spec.client() {
-        Some(Client::S3mq) => info.spec.uses_notifications() && info.spec.hedges(),
-        Some(Client::Deltalake) => info.spec.poll_policy() == PollPolicy::Adaptive,
-        None => true,
-    }
+    let Some(table) = info.spec.table() else {
+        return true;
+    };
+    let has_default_reading = match table.queue() {
+        Some(queue) => queue.notifications && queue.hedging,
+        None => table.poll == PollPolicy::Adaptive,
+    };
+    has_default_reading && table.given_checkpoint_interval.is_none()
 }
 
 /// Returns a note if some runs used a built-in store model from before its refit, while other runs

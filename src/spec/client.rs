@@ -4,7 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::workload::MAX_BATCH_BYTES;
-use s3mq_queue::command::{DELTALAKE_MAX_BATCH_BYTES, ProducerOptions};
+use s3mq_queue::ProducerBuilder;
+use s3mq_queue::command::DELTALAKE_MAX_BATCH_BYTES;
 
 /// The code that writes and reads a Delta table.
 #[derive(
@@ -34,7 +35,7 @@ impl Client {
     /// The number of versions between two checkpoints, unless the user chooses one.
     pub(crate) fn default_checkpoint_interval(self) -> u64 {
         match self {
-            Self::S3mq => ProducerOptions::default().checkpoint_interval,
+            Self::S3mq => ProducerBuilder::DEFAULT_CHECKPOINT_INTERVAL,
             // A longer log since the checkpoint slows each of the library's commits.
             Self::Deltalake => 100,
         }

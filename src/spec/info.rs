@@ -270,19 +270,26 @@ impl RunInfo {
     /// is longer than the commit interval. Full files are committed before the interval is over, if
     /// the store is fast enough.
     pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
-        let CommitInterval::Ms(interval_ms) = self.spec.commit_interval() else {
-            return None;
-        };
+        let interval_ms = self.spec.commit_ms()?;
         let bytes_per_second =
             rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.spec.topic.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
 
+    /// A copy in which group commit is on or off, if the client has it.
+    pub(crate) fn with_group_commit(&self, is_on: bool) -> Self {
+        let mut info = self.clone();
+        if let Some(queue) = info.spec.queue_mut() {
+            queue.group_commit = super::GroupCommit::of_option(Some(is_on));
+        }
+        info
+    }
+
     /// The longest that a message waits for its commit at `rate`, on any machine. It is 0 if the
     /// client has no fixed interval.
     pub(crate) fn commit_wait_seconds(&self, rate: Rate) -> f64 {
-        let interval_ms = self.spec.commit_interval().ms().unwrap_or(0);
+        let interval_ms = self.spec.commit_ms().unwrap_or(0);
         self.full_file_ms(rate).unwrap_or(interval_ms as f64) / 1e3
     }
 

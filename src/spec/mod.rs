@@ -32,7 +32,7 @@ use crate::base::units::Seconds;
 use crate::spec::workload::{Keys, MessageKeys, Records};
 
 pub(crate) use resolve::GivenTiming;
-pub(crate) use target::{QueueSpec, TableSpec, Target, TransportKind};
+pub(crate) use target::{ClientSpec, GroupCommit, QueueSpec, TableSpec, Target, TransportKind};
 pub(crate) use topic::{Features, PayloadFile, Topic, TopicPart};
 
 /// A topic, how long it is sent, and the candidate that carries it. It is the same for all rates

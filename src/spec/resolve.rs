@@ -3,10 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::RunSpec;
+use super::{GroupCommit, RunSpec};
 use crate::base::units::Seconds;
 use crate::spec::options::{CommitInterval, FlagConflict, MAX_PROCESSES};
-use s3mq_queue::command::group_commit_pays;
 
 /// The settings that `capacity` and `tune` change from run to run. `None` asks for the default,
 /// which depends on the other settings.
@@ -14,6 +13,8 @@ use s3mq_queue::command::group_commit_pays;
 pub(crate) struct GivenTiming {
     pub(crate) duration: Seconds,
     pub(crate) warmup_seconds: Option<f64>,
+    /// The default warm-up, if it doesn't follow from `duration`.
+    pub(crate) usual_warmup_seconds: Option<f64>,
     pub(crate) commit_interval: CommitInterval,
     pub(crate) group_commit: Option<bool>,
     pub(crate) poll_interval_ms: Option<u64>,
@@ -24,9 +25,7 @@ impl GivenTiming {
     /// warm-up is capped at 3 s, since such a run may turn out short.
     pub(crate) fn limit_duration(&mut self, max: Seconds) {
         self.duration = max;
-        if self.warmup_seconds.is_none() {
-            self.warmup_seconds = Some((max.as_f64() / 10.0).min(3.0));
-        }
+        self.usual_warmup_seconds = Some((max.as_f64() / 10.0).min(3.0));
     }
 }
 
@@ -69,7 +68,7 @@ impl RunSpec {
         Ok(())
     }
 
-    /// Sets a table's commit interval and poll interval, and turns group commit on or off.
+    /// Sets a table's commit interval and poll interval, and its choice of group commit.
     fn resolve_commits(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
         let interval = timing.commit_interval;
         let producers_per_table = self.topic.producers / self.topic.tables;
@@ -80,29 +79,23 @@ impl RunSpec {
             table.commit_interval = interval;
             table.set_poll_interval(timing.poll_interval_ms);
         }
-        let pays = self.group_commit_pays();
         if let Some(queue) = self.queue_mut() {
-            queue.has_group_commit = timing.group_commit.unwrap_or(pays);
-            if queue.has_group_commit {
+            queue.group_commit = GroupCommit::of_option(timing.group_commit);
+            if queue.group_commit == GroupCommit::On {
                 interval.check_group_commit()?;
             }
         }
         Ok(())
     }
 
-    /// Whether these producers use group commit unless they are told not to.
-    pub(crate) fn group_commit_pays(&self) -> bool {
-        let producers_per_table = self.topic.producers / self.topic.tables;
-        group_commit_pays(
-            producers_per_table.into(),
-            self.commit_interval().as_duration(),
-        )
-    }
-
     /// Sets the duration, the warm-up and the measured time.
     fn resolve_measured_window(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
         let duration_seconds = timing.duration.as_f64();
-        let default_warmup = (duration_seconds / 10.0).min(30.0);
+        let tenth = (duration_seconds / 10.0).min(30.0);
+        let usual_warmup = timing.usual_warmup_seconds.unwrap_or(tenth);
+        // Joining a group is a part of starting up, but half of a short run is left to measure.
+        let joining = self.time_to_join().unwrap_or_default().as_secs_f64();
+        let default_warmup = usual_warmup.max(joining.min(duration_seconds / 2.0));
         let warmup_seconds = timing.warmup_seconds.unwrap_or(default_warmup);
         if warmup_seconds >= duration_seconds {
             return Err(FlagConflict::WarmupTooLong {
@@ -111,8 +104,7 @@ impl RunSpec {
             });
         }
 
-        let commit_interval = self.commit_interval().as_duration();
-        let window = measured_window(warmup_seconds, duration_seconds, commit_interval);
+        let window = measured_window(warmup_seconds, duration_seconds, self.batch_interval());
         self.timing.duration = timing.duration;
         self.timing.warmup_seconds = window.start;
         self.timing.measured_seconds = window.end - window.start;

@@ -112,7 +112,8 @@ const READY_TIMEOUT_PER_VERSION: Duration = Duration::from_millis(1);
 /// The timeout for a process to report that it is ready. It includes the stall timeout, so that an
 /// unresponsive store makes the process fail first, with a more specific error.
 pub(crate) fn ready_timeout(spec: &RunSpec, deadlines: DeadlineArgs) -> Duration {
-    let preloaded = u32::try_from(spec.preload_versions()).unwrap_or(u32::MAX);
+    let preloaded = spec.table().map_or(0, |table| table.preload_versions);
+    let preloaded = u32::try_from(preloaded).unwrap_or(u32::MAX);
     READY_TIMEOUT
         + READY_TIMEOUT_PER_VERSION * preloaded
         + deadlines.stall_timeout_seconds.as_duration()

@@ -319,26 +319,3 @@ impl SettingArg for Arg {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use s3mq_queue::command::SubscriptionOptions;
-
-    use crate::spec::options::CommitInterval;
-    use crate::spec::tests::info_of;
-
-    #[test]
-    fn the_defaults_are_those_of_the_library() {
-        let spec = info_of("--subscription a").spec;
-        let ours = spec.subscription().unwrap().each().remove(0).options;
-        let library = SubscriptionOptions::default();
-
-        assert_eq!(ours.lease, library.lease);
-        assert_eq!(ours.ack_interval, library.ack_interval);
-        assert_eq!(ours.nack_delay, library.nack_delay);
-        assert_eq!(ours.max_ack_holes, library.max_ack_holes);
-        assert_eq!(ours.max_entries, library.max_entries);
-        assert_eq!(ours.max_read_bytes, library.max_read_bytes);
-        assert_eq!(spec.commit_interval(), CommitInterval::DEFAULT);
-    }
-}

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::RunSpec;
+use super::client::Client;
 use super::options::{ConsumerFiles, FlowArgs, Subscribed, defaults};
-use super::workload::{Records, Schedule};
+use super::workload::{MAX_BATCH_BYTES, Records, Schedule};
 use crate::base::exit::Failure;
 use crate::base::units::Seconds;
 use s3mq_clock::Anchor;
@@ -45,7 +46,9 @@ impl ProducerSettings {
             producer_id: 0,
             schedule,
             grace: DEFAULT_GRACE.as_duration(),
-            max_batch_bytes: spec.client().unwrap_or_default().max_batch_bytes(),
+            max_batch_bytes: spec
+                .client()
+                .map_or(MAX_BATCH_BYTES, Client::max_batch_bytes),
             records: None,
             append_to_existing: false,
             maintains_table: true,

@@ -5,14 +5,15 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::stored::null_as_default;
-use super::{RunSpec, TopicPart};
+use super::{RunSpec, Topic, TopicPart};
 use crate::base::units::Seconds;
 use crate::spec::client::Client;
 use crate::spec::kafka::KafkaInfo;
-use crate::spec::options::{CommitInterval, FormatArgs, PollPolicy, Subscribed, SubscriptionArgs};
+use crate::spec::options::{
+    AUTO_INTERVAL, CommitInterval, FormatArgs, PollPolicy, Subscribed, SubscriptionArgs,
+};
 use crate::spec::workload::RowsInfo;
-use s3mq_queue::command::Poll;
+use s3mq_queue::command::{GroupRule, Poll};
 use s3mq_queue::{DataEncoding, SubscriptionName};
 
 /// What carries the messages.
@@ -42,15 +43,22 @@ pub(crate) enum TransportKind {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Target {
-    Delta(Box<DeltaSpec>),
+    Delta(Box<TableSpec>),
     /// The cluster and the client's settings. A bench fills them in when it has connected.
     Kafka(KafkaInfo),
 }
 
+/// How a run's tables are written and read. `stored` describes the fields.
 #[derive(Clone, Debug)]
-pub(crate) struct DeltaSpec {
-    pub(crate) table: TableSpec,
+pub(crate) struct TableSpec {
     pub(crate) client: ClientSpec,
+    pub(crate) commit_interval: CommitInterval,
+    /// `None` if the client decides.
+    pub(crate) given_checkpoint_interval: Option<u64>,
+    pub(crate) preload_versions: u64,
+    pub(crate) data_encoding: DataEncoding,
+    pub(crate) poll: PollPolicy,
+    pub(crate) poll_interval_ms: f64,
 }
 
 /// The code that writes and reads the tables.
@@ -60,60 +68,65 @@ pub(crate) enum ClientSpec {
     Deltalake,
 }
 
-/// How any client writes and reads a table.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct TableSpec {
-    /// How often each producer commits. A full data file is committed sooner.
-    #[serde(rename = "autocommit_duration_ms")]
-    pub(crate) commit_interval: CommitInterval,
-    /// The least number of versions between two checkpoints; 0 for no checkpoints.
-    pub(crate) checkpoint_interval: u64,
-    /// Whether `checkpoint_interval` was given although it has its default value. Any given
-    /// interval turns extra checkpoints off.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) names_default_checkpoint_interval: bool,
-    /// The number of versions that are added to each table before a run. They are not measured.
-    pub(crate) preload_versions: u64,
-    /// The encoding of the Parquet column `data`.
-    pub(crate) data_encoding: DataEncoding,
-    /// How the consumer polled.
-    pub(crate) poll: PollPolicy,
-    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
-    /// one.
-    pub(crate) poll_interval_ms: f64,
-}
-
-/// The settings that only s3mq's own client has. The default turns them all off.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+/// The settings that only s3mq's own client has.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct QueueSpec {
-    /// Whether the producers of a table share their commits.
-    #[serde(rename = "group_commit", default, deserialize_with = "null_as_default")]
-    #[schemars(with = "Option<bool>")]
-    pub(crate) has_group_commit: bool,
-    /// Whether the roles were allowed to use notifications of the store.
+    pub(crate) group_commit: GroupCommit,
     pub(crate) notifications: bool,
-    /// Whether slow requests were hedged.
     pub(crate) hedging: bool,
 }
 
+/// Whether the producers of a table share their commits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum GroupCommit {
+    /// Each producer joins a group while that pays.
+    #[default]
+    Auto,
+    On,
+    Off,
+}
+
+impl GroupCommit {
+    pub(crate) fn of_option(given: Option<bool>) -> Self {
+        match given {
+            None => Self::Auto,
+            Some(true) => Self::On,
+            Some(false) => Self::Off,
+        }
+    }
+
+    pub(crate) fn as_option(self) -> Option<bool> {
+        match self {
+            Self::Auto => None,
+            Self::On => Some(true),
+            Self::Off => Some(false),
+        }
+    }
+}
+
 impl Target {
-    /// A table with this `client`. Only s3mq's own takes the settings of `queue`.
-    pub(crate) fn delta(table: TableSpec, client: Client, queue: QueueSpec) -> Self {
-        let client = match client {
-            Client::S3mq => ClientSpec::S3mq(queue),
-            Client::Deltalake => ClientSpec::Deltalake,
-        };
-        Self::Delta(Box::new(DeltaSpec { table, client }))
+    pub(crate) fn delta(table: TableSpec) -> Self {
+        Self::Delta(Box::new(table))
+    }
+}
+
+impl ClientSpec {
+    /// Only s3mq's own client takes the settings of `queue`.
+    pub(crate) fn new(client: Client, queue: QueueSpec) -> Self {
+        match client {
+            Client::S3mq => Self::S3mq(queue),
+            Client::Deltalake => Self::Deltalake,
+        }
     }
 }
 
 impl TableSpec {
-    /// A table without checkpoints, whose consumers learn when commits come.
-    pub(crate) fn new(commit_interval: CommitInterval) -> Self {
+    /// A table with the default settings, whose consumers learn when commits come.
+    pub(crate) fn new(client: ClientSpec, commit_interval: CommitInterval) -> Self {
         let mut table = Self {
+            client,
             commit_interval,
-            checkpoint_interval: 0,
-            names_default_checkpoint_interval: false,
+            given_checkpoint_interval: None,
             preload_versions: 0,
             data_encoding: DataEncoding::Plain,
             poll: PollPolicy::Adaptive,
@@ -123,17 +136,47 @@ impl TableSpec {
         table
     }
 
-    /// Sets the interval that the user gave, or else the default of `client`.
-    pub(crate) fn set_checkpoint_interval(&mut self, given: Option<u64>, client: Client) {
-        let default = client.default_checkpoint_interval();
-        self.checkpoint_interval = given.unwrap_or(default);
-        self.names_default_checkpoint_interval = given == Some(default);
-    }
-
     /// Sets the interval that the user gave, or else the one that follows from the commit interval.
     pub(crate) fn set_poll_interval(&mut self, given_ms: Option<u64>) {
         let poll = self.poll.polling(self.commit_interval, given_ms);
         self.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
+    }
+
+    pub(crate) fn client(&self) -> Client {
+        match self.client {
+            ClientSpec::S3mq(_) => Client::S3mq,
+            ClientSpec::Deltalake => Client::Deltalake,
+        }
+    }
+
+    /// `None` unless s3mq's own client writes the tables.
+    pub(crate) fn queue(&self) -> Option<&QueueSpec> {
+        match &self.client {
+            ClientSpec::S3mq(queue) => Some(queue),
+            ClientSpec::Deltalake => None,
+        }
+    }
+
+    /// The least number of versions between two checkpoints; 0 for no checkpoints.
+    pub(crate) fn checkpoint_interval(&self) -> u64 {
+        let default = self.client().default_checkpoint_interval();
+        self.given_checkpoint_interval.unwrap_or(default)
+    }
+
+    pub(crate) fn format_args(&self, topic: &Topic) -> FormatArgs {
+        FormatArgs {
+            data_encoding: self.data_encoding,
+            data_compression: topic.compression,
+        }
+    }
+
+    /// How the consumers poll.
+    pub(crate) fn polling(&self) -> Poll {
+        // The flag takes whole milliseconds, so an interval with a fraction must be the default.
+        let whole_ms = self.poll_interval_ms.round();
+        let is_whole = (self.poll_interval_ms - whole_ms).abs() < 1e-3;
+        let given_ms = is_whole.then_some(whole_ms as u64);
+        self.poll.polling(self.commit_interval, given_ms)
     }
 }
 
@@ -160,47 +203,35 @@ impl RunSpec {
         }
     }
 
-    fn delta(&self) -> Option<&DeltaSpec> {
+    pub(crate) fn table(&self) -> Option<&TableSpec> {
         match &self.target {
-            Target::Delta(delta) => Some(delta),
+            Target::Delta(table) => Some(table),
             Target::Kafka(_) => None,
         }
     }
 
-    pub(crate) fn table(&self) -> Option<&TableSpec> {
-        Some(&self.delta()?.table)
-    }
-
     pub(crate) fn table_mut(&mut self) -> Option<&mut TableSpec> {
         match &mut self.target {
-            Target::Delta(delta) => Some(&mut delta.table),
+            Target::Delta(table) => Some(table),
             Target::Kafka(_) => None,
         }
     }
 
     /// `None` unless s3mq's own client writes the tables.
     pub(crate) fn queue(&self) -> Option<&QueueSpec> {
-        match &self.delta()?.client {
+        self.table()?.queue()
+    }
+
+    pub(crate) fn queue_mut(&mut self) -> Option<&mut QueueSpec> {
+        match &mut self.table_mut()?.client {
             ClientSpec::S3mq(queue) => Some(queue),
             ClientSpec::Deltalake => None,
         }
     }
 
-    pub(crate) fn queue_mut(&mut self) -> Option<&mut QueueSpec> {
-        if let Target::Delta(delta) = &mut self.target
-            && let ClientSpec::S3mq(queue) = &mut delta.client
-        {
-            return Some(queue);
-        }
-        None
-    }
-
     /// The client of the tables; `None` for Kafka.
     pub(crate) fn client(&self) -> Option<Client> {
-        Some(match self.delta()?.client {
-            ClientSpec::S3mq(_) => Client::S3mq,
-            ClientSpec::Deltalake => Client::Deltalake,
-        })
+        self.table().map(TableSpec::client)
     }
 
     /// See [`Client::ages`].
@@ -208,14 +239,44 @@ impl RunSpec {
         self.client().is_some_and(Client::ages)
     }
 
-    /// It is `auto` on Kafka, whose client alone makes the batches.
-    pub(crate) fn commit_interval(&self) -> CommitInterval {
-        self.table()
-            .map_or(CommitInterval::Auto, |table| table.commit_interval)
+    /// `None` for Kafka, whose client alone makes the batches.
+    pub(crate) fn commit_interval(&self) -> Option<CommitInterval> {
+        self.table().map(|table| table.commit_interval)
     }
 
+    /// The time between two commits, if the run has fixed one.
+    pub(crate) fn commit_ms(&self) -> Option<u64> {
+        self.commit_interval()?.ms()
+    }
+
+    /// How often a producer passes a batch on, unless its transport holds it up.
+    pub(crate) fn batch_interval(&self) -> Duration {
+        self.commit_ms()
+            .map_or(AUTO_INTERVAL, Duration::from_millis)
+    }
+
+    /// Only s3mq's own client has group commit.
+    pub(crate) fn group_commit(&self) -> GroupCommit {
+        self.queue()
+            .map_or(GroupCommit::Off, |queue| queue.group_commit)
+    }
+
+    /// Whether the producers share their commits if they send in every interval.
     pub(crate) fn has_group_commit(&self) -> bool {
-        self.queue().is_some_and(|queue| queue.has_group_commit)
+        match self.group_commit() {
+            GroupCommit::Auto => {
+                let producers = self.topic.producers / self.topic.tables;
+                GroupRule::pays(producers.into(), self.batch_interval())
+            }
+            GroupCommit::On => true,
+            GroupCommit::Off => false,
+        }
+    }
+
+    /// How long the producers need to join a group by themselves; `None` if they won't.
+    pub(crate) fn time_to_join(&self) -> Option<Duration> {
+        let joins = self.group_commit() == GroupCommit::Auto && self.has_group_commit();
+        joins.then(|| GroupRule::time_to_join(self.batch_interval()))
     }
 
     pub(crate) fn uses_notifications(&self) -> bool {
@@ -242,56 +303,6 @@ impl RunSpec {
     /// The rows that the run's producers send.
     pub(crate) fn rows(&self) -> Option<&RowsInfo> {
         self.queue().and(self.topic.features.rows.as_ref())
-    }
-
-    pub(crate) fn format_args(&self) -> FormatArgs {
-        FormatArgs {
-            data_encoding: self
-                .table()
-                .map(|table| table.data_encoding)
-                .unwrap_or_default(),
-            data_compression: self.topic.compression,
-        }
-    }
-
-    pub(crate) fn preload_versions(&self) -> u64 {
-        self.table().map_or(0, |table| table.preload_versions)
-    }
-
-    /// The least number of versions between two checkpoints; 0 for no checkpoints.
-    pub(crate) fn checkpoint_interval(&self) -> u64 {
-        self.table().map_or(0, |table| table.checkpoint_interval)
-    }
-
-    /// The checkpoint interval that the user has chosen; `None` if the queue decides.
-    pub(crate) fn given_checkpoint_interval(&self) -> Option<u64> {
-        let table = self.table()?;
-        let is_default = table.checkpoint_interval == self.client()?.default_checkpoint_interval();
-        let is_given = !is_default || table.names_default_checkpoint_interval;
-        is_given.then_some(table.checkpoint_interval)
-    }
-
-    pub(crate) fn poll_policy(&self) -> PollPolicy {
-        self.table()
-            .map_or(PollPolicy::Adaptive, |table| table.poll)
-    }
-
-    pub(crate) fn polls_at_fixed_times(&self) -> bool {
-        self.poll_policy() == PollPolicy::Fixed
-    }
-
-    /// How the consumers poll.
-    pub(crate) fn polling(&self) -> Poll {
-        // The flag takes whole milliseconds, so an interval with a fraction must be the default.
-        let stored_ms = self.table().map(|table| table.poll_interval_ms);
-        let whole_ms = stored_ms.filter(|ms| (ms - ms.round()).abs() < 1e-3);
-        let given_ms = whole_ms.map(|ms| ms.round() as u64);
-        self.poll_policy().polling(self.commit_interval(), given_ms)
-    }
-
-    /// The time between two polls of a consumer while no messages are sent.
-    pub(crate) fn idle_pause(&self) -> Duration {
-        self.polling().longest_pause()
     }
 
     /// The subscriptions, or Kafka's consumer groups.

@@ -94,7 +94,8 @@ fn consumers_poll_at_the_given_interval_or_a_tenth_of_the_commit_interval() {
         ("--poll-interval-ms 7", 7_000),
         ("--autocommit-duration-ms 15", 1_500),
     ] {
-        let polling = info_of(&format!("--poll fixed {flags}")).spec.polling();
+        let spec = info_of(&format!("--poll fixed {flags}")).spec;
+        let polling = spec.table().unwrap().polling();
         assert_eq!(polling.interval().as_micros(), interval_us);
     }
 }

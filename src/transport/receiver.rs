@@ -209,8 +209,6 @@ pub(crate) struct Head<'a> {
 /// [`ConsumerSummary`](crate::results::events::ConsumerSummary) documents the fields.
 #[derive(Default)]
 pub(crate) struct Closed {
-    /// End-of-stream markers that were still undelivered when the receiver closed.
-    pub(crate) ends: Vec<EndOfStream>,
     pub(crate) first_position: u64,
     pub(crate) cold_open: Option<Duration>,
     pub(crate) discovery: Option<Discovery>,

@@ -1,12 +1,10 @@
 //! The sending end of a transport.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::{Appended, Batch, Health, Traffic};
+use super::{Appended, Batch, Batcher, Health, Traffic};
 use crate::base::measure::Latencies;
 use crate::results::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
 
@@ -25,10 +23,8 @@ pub(crate) trait Sender: Send {
     /// producer keeps filling its current batch until all earlier batches are counted here.
     fn backpressure(&self) -> watch::Receiver<u64>;
 
-    /// The flag that is set whenever a commit has lost a race against another producer.
-    fn collision_flag(&self) -> Arc<AtomicBool> {
-        Arc::default()
-    }
+    /// Lets the producer's batcher react to other producers, if this sender knows of them.
+    fn attach(&self, _batcher: &mut Batcher) {}
 
     /// Enqueues a batch. This waits only under backpressure, and not for the acknowledgement.
     fn send(&mut self, batch: Batch) -> impl Future<Output = Result<(), Self::Error>> + Send;

@@ -290,7 +290,7 @@ fn a_forbidden_import_is_found_however_it_is_written() {
 #[test]
 fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
     let clients = "delta rdkafka Cluster PacedProducer QueueProducer QueueConsumer \
-                   QueueSubscription OpenSubscription s3mq_server";
+                   QueueSubscription s3mq_server";
     let without_queue = ["src/base/measure", "src/run/roles", "src/run/bench"];
     let without_clients = [
         "src/spec",
@@ -319,6 +319,15 @@ fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
                 "{}: {import}",
                 module.file.display()
             );
+        }
+    }
+}
+
+#[test]
+fn producers_and_consumers_are_opened_with_the_builders_of_users() {
+    for (file, code) in sources("src".into()) {
+        for name in ["ProducerOptions", "ConsumerOptions", "SubscriptionOptions"] {
+            assert!(!code.contains(name), "{} has {name}", file.display());
         }
     }
 }

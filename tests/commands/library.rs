@@ -34,7 +34,7 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
         tokio::spawn(async move { send(&lake, id, BATCHES).await })
     });
     let sending = futures::future::join_all(producers);
-    let mut consumer = lake.consumer_with(options()).await.unwrap();
+    let mut consumer = reading(&lake).open().await.unwrap();
     let receiving = receive(&mut consumer, PRODUCERS as usize + 1);
     let compacting = async {
         loop {

@@ -5,9 +5,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use object_store::ObjectStoreExt;
 use s3mq_clock::Anchor;
-use s3mq_queue::command::{
-    Batch, ProducerEpoch, ProducerOptions, Received, RetentionOptions, Start,
-};
+use s3mq_queue::command::{Batch, ProducerEpoch, Received, RetentionOptions};
 use s3mq_queue::storage::{Backend, Config, Overrides, Store};
 use s3mq_queue::{Maintained, Queue};
 use s3mq_server::{Faults, Server};
@@ -32,10 +30,8 @@ async fn send_fresh(lake: &Queue, batches: usize) -> ProducerEpoch {
     let ahead = format!("{}:{rest}", wall_us.parse::<i64>().unwrap() + 3_600_000_000)
         .parse()
         .unwrap();
-    let mut options = ProducerOptions::default();
-    options.anchor = ahead;
-    options.checkpoint_interval = 0;
-    let mut producer = open_with(lake, options).await.unwrap();
+    let builder = writing(lake).stamps(ahead).checkpoint_interval(0);
+    let mut producer = builder.open_paced().await.unwrap();
     for batch in 0..batches {
         producer
             .append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}"))))
@@ -51,10 +47,10 @@ async fn send_fresh(lake: &Queue, batches: usize) -> ProducerEpoch {
 /// commit.
 async fn send_announced(lake: &Queue, batches: usize) -> ProducerEpoch {
     let (notices, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let mut options = ProducerOptions::default();
-    options.notices = Some(notices);
-    options.group_commit = Some(SECOND / 50);
-    let mut producer = open_with(lake, options).await.unwrap();
+    let builder = writing(lake)
+        .group_commit(true)
+        .commit_interval(SECOND / 50);
+    let mut producer = builder.notices(notices).open_paced().await.unwrap();
     append_one_by_one(&mut producer, &mut told, batches).await;
     let by = producer.epoch;
     producer.close().await.unwrap();
@@ -74,7 +70,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
         retention: 3 * SECOND,
         ..a_second()
     };
-    let mut consumer = lake.consumer_with(options()).await.unwrap();
+    let mut consumer = reading(&lake).open().await.unwrap();
     let old = send_announced(&lake, 6).await;
     let beside = format!("{}/part-of-somebody-else.parquet", prefix(&lake)).into();
     put(store, &beside, "not ours").await;
@@ -94,7 +90,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     assert_eq!(first.deleted_data_files, 0);
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
     // Nothing is gone for whoever follows the log.
-    let mut late = lake.consumer_with(options()).await.unwrap();
+    let mut late = reading(&lake).open().await.unwrap();
     assert_eq!(receive(&mut late, 2).await.0[&old].len(), 60);
 
     tokio::time::sleep(4 * SECOND).await;
@@ -134,7 +130,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     assert_eq!(messages[&more].len(), 20);
 
     // A later consumer finds a log that begins later, and gets all that the log still has.
-    let mut late = lake.consumer_with(options()).await.unwrap();
+    let mut late = reading(&lake).open().await.unwrap();
     assert!(late.first_version() > 8, "{}", late.first_version());
     loop {
         match next(&mut late).await.unwrap() {
@@ -144,9 +140,8 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
         }
     }
 
-    let mut too_early = options();
-    too_early.start = Start::Version(3);
-    let error = lake.consumer_with(too_early).await.unwrap_err();
+    let too_early = reading(&lake).start(s3mq_queue::StartAt::Version(3));
+    let error = too_early.open().await.unwrap_err();
     assert_eq!(error.kind(), s3mq_queue::ErrorKind::Broken, "{error}");
     assert!(error.to_string().contains("longer retention"), "{error}");
 }
@@ -271,7 +266,7 @@ print(sorted(counts))
     let follow = async |lake: &Queue| {
         // Whoever follows the log finds all that is left of it, before the next round and after it.
         for _ in 0..2 {
-            let mut consumer = lake.consumer_with(options()).await.unwrap();
+            let mut consumer = reading(&lake).open().await.unwrap();
             consumer.check_log();
             while let Some(received) = consumer.receive_stamped().await.unwrap() {
                 assert!(

@@ -13,10 +13,16 @@ use s3mq::cli::Failure;
 use s3mq::layers::Exit;
 use s3mq::layers::LatencySummary;
 use s3mq_clock::Anchor;
-use s3mq_queue::command::{ConsumerOptions, Poll, ProducerOptions};
+use s3mq_queue::{ConsumerBuilder, Queue};
 
 /// A reader that receives nothing for this long fails, since messages must have been lost.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The batches that each layer may have in flight to the store, as the queue's producer has at
+/// first.
+const MAX_INFLIGHT_BATCHES: usize = 4;
+/// The bytes that each layer's reader may prefetch, as the queue's consumer may at first.
+const MAX_INFLIGHT_BYTES: usize = 64 << 20;
 
 /// What carries the messages, from the lowest layer up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -125,27 +131,24 @@ impl Job {
 
     /// The maximum number of batches in flight to the store, the same as in the queue.
     pub(super) fn max_inflight(&self) -> usize {
-        ProducerOptions::default().max_inflight_batches
+        MAX_INFLIGHT_BATCHES
     }
 
     /// The maximum number of batches that the raw reader prefetches, derived from the prefetch
     /// limits of the queue's consumer.
     pub(super) fn max_ahead(&self) -> usize {
-        let options = ConsumerOptions::default();
-        let by_messages = options.max_inflight_messages / self.batch_messages() as usize;
-        let by_bytes = options.max_inflight_bytes / self.batch_bytes().max(1);
+        let by_messages =
+            ConsumerBuilder::DEFAULT_MAX_INFLIGHT_MESSAGES / self.batch_messages() as usize;
+        let by_bytes = MAX_INFLIGHT_BYTES / self.batch_bytes().max(1);
         by_messages.min(by_bytes).clamp(1, 256)
     }
 
-    pub(super) fn consumer_options(&self) -> ConsumerOptions {
-        let mut options = ConsumerOptions::default();
-        options.poll = Poll::Fixed {
-            interval: self.args.poll_interval(),
-        };
-        options.anchor = self.anchor.clone();
-        // The raw reader's prefetch limit doesn't grow either.
-        options.widens = false;
-        options
+    pub(super) fn consumer(&self, queue: &Queue) -> ConsumerBuilder {
+        queue
+            .consumer()
+            .poll_interval(self.args.poll_interval())
+            .max_inflight_bytes(MAX_INFLIGHT_BYTES)
+            .stamps(self.anchor.clone())
     }
 }
 

@@ -9,11 +9,8 @@ use super::job::{IDLE_TIMEOUT, Job, Layer, Outcome, idle_failure, incomplete, sp
 use super::reading::Reading;
 use s3mq::cli::Failure;
 use s3mq::layers::Payload;
-use s3mq_queue::command::{
-    Batch, Delivery, OpenSubscription, OptionalColumn, PacedProducer, ProducerOptions, Received,
-    SubscriptionOptions,
-};
-use s3mq_queue::{Queue, QueueConsumer, SubscriptionType};
+use s3mq_queue::command::{Batch, PacedProducer, Received};
+use s3mq_queue::{Queue, QueueConsumer, QueueSubscription, SubscriptionType};
 
 /// The number of different keys, if messages have keys.
 const KEYS: usize = 64;
@@ -21,14 +18,17 @@ const KEYS: usize = 64;
 /// Sends and receives the job's messages through a new table at the path of `queue`.
 pub(super) async fn run(queue: &Queue, job: Job, layer: Layer) -> Result<Outcome, Failure> {
     let has_keys = layer == Layer::KeyShared;
-    let mut options = ProducerOptions::default();
-    options.data_format = job.args.producer.data_format();
-    options.anchor = job.anchor.clone();
-    options.checkpoint_interval = 0;
-    if has_keys {
-        options.columns.push(OptionalColumn::Key);
-    }
-    let producer = PacedProducer::open(queue, options, job.args.commit_interval()).await?;
+    let format = job.args.producer.data_format();
+    let builder = queue
+        .producer()
+        .id(0)
+        .keys(has_keys)
+        .commit_interval(job.args.commit_interval())
+        .encoding(format.encoding)
+        .compression(format.compression)
+        .checkpoint_interval(0)
+        .stamps(job.anchor.clone());
+    let producer = builder.open_paced().await?;
 
     let reader = spawn_reader(queue, &job, layer).await?;
     let writer = spawn(write(producer, job, has_keys));
@@ -47,20 +47,13 @@ async fn spawn_reader(
         Layer::Exclusive => SubscriptionType::Exclusive,
         Layer::KeyShared => SubscriptionType::KeyShared,
         _ => {
-            let consumer = queue.consumer_with(job.consumer_options()).await?;
+            let consumer = job.consumer(queue).open().await?;
             return Ok(spawn(read(consumer, reading)));
         }
     };
 
-    let options = SubscriptionOptions {
-        subscription_type,
-        consumer: job.consumer_options(),
-        ..SubscriptionOptions::default()
-    };
-    let name = "layers"
-        .parse()
-        .map_err(|error: String| Failure::runtime(error))?;
-    let subscription = queue.subscription_with(name, options).await?;
+    let builder = queue.subscription("layers").reading(job.consumer(queue));
+    let subscription = builder.subscription_type(subscription_type).open().await?;
     Ok(spawn(read_subscription(subscription, reading)))
 }
 
@@ -94,7 +87,7 @@ async fn read(mut consumer: QueueConsumer, mut reading: Reading) -> Result<Readi
             return Err(idle_failure());
         };
         match received? {
-            Some(Received::Batch(batch)) => reading.read(batch.messages())?,
+            Some(Received::Batch(batch)) => reading.read(batch.data())?,
             Some(Received::End(_)) | None => return Ok(reading),
             Some(Received::Lost(file)) => return Err(incomplete(file.reason)),
         }
@@ -103,20 +96,21 @@ async fn read(mut consumer: QueueConsumer, mut reading: Reading) -> Result<Readi
 
 /// Reads a subscription to the end of the stream and acknowledges each batch.
 async fn read_subscription(
-    mut subscription: OpenSubscription,
+    mut subscription: QueueSubscription,
     mut reading: Reading,
 ) -> Result<Reading, Failure> {
     loop {
-        let Ok(delivery) = timeout(IDLE_TIMEOUT, subscription.receive(usize::MAX)).await else {
+        let Ok(delivery) = timeout(IDLE_TIMEOUT, subscription.receive_stamped(usize::MAX)).await
+        else {
             return Err(idle_failure());
         };
         match delivery? {
-            Delivery::Messages(messages) => {
-                reading.read(messages.iter())?;
-                subscription.ack(&messages);
+            Received::Batch(batch) => {
+                reading.read(batch.data())?;
+                batch.ack();
             }
-            Delivery::End(_) => break,
-            lost => return Err(incomplete(format!("{lost:?}"))),
+            Received::End(_) => break,
+            Received::Lost(file) => return Err(incomplete(file.reason)),
         }
     }
     subscription.close().await?;

@@ -263,7 +263,7 @@ impl NoRecord {
 /// its users which of its own settings to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Obstacle {
+pub(crate) enum Obstacle {
     /// The table was created without this column.
     MissingColumn(OptionalColumn),
     /// The table is append-only; see [`crate::command::RetentionOptions::clear_append_only`].

@@ -76,8 +76,6 @@ pub use consume::position::{ParsePositionError, Position};
 pub use consume::start_at::{ParseStartError, StartAt};
 pub use data::parquet_file::{DataCompression, DataEncoding};
 pub use error::ErrorKind;
-#[doc(hidden)]
-pub use lease::leases_released;
 pub use queue::{
     Confirmation, ConsumerBuilder, ConsumerControl, ConsumerMetrics, Error, MaintenanceBuilder,
     Message, MessageBatch, ProducerBuilder, ProducerMetrics, Queue, QueueBuilder, QueueConsumer,

@@ -136,6 +136,7 @@ impl<'a> Value<'a> {
             DataType::Date32 => Self::Date {
                 days: at::<Date32Type>(array, index),
             },
+            // A `Date64` counts milliseconds. As a date, it would silently lose a time of day.
             DataType::Date64 => Self::TimestampNtz {
                 nanos: i128::from(at::<Date64Type>(array, index)) * 1_000_000,
             },

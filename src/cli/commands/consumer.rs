@@ -16,7 +16,7 @@ use crate::spec::options::{
     CommitArgs, ConsumerFiles, FlowArgs, PercentileArgs, PollArgs, SubscriptionArgs, TimelineArgs,
 };
 use crate::spec::settings::{ConsumerSettings, DEFAULT_WAIT_TIMEOUT, Pause};
-use crate::spec::{QueueSpec, RunSpec, TableSpec, Target, Topic};
+use crate::spec::{ClientSpec, QueueSpec, RunSpec, TableSpec, Target, Topic};
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 use s3mq_queue::storage::{LakePath, Needs};
@@ -170,15 +170,16 @@ impl ConsumerArgs {
     }
 
     fn table_target(&self, hedging: bool) -> Target {
-        let mut table = TableSpec::new(self.commit.autocommit_duration_ms);
-        table.poll = self.poll.policy();
-        table.set_poll_interval(self.poll.poll_interval_ms);
         let queue = QueueSpec {
             notifications: self.poll.uses_notifications(),
             hedging,
             ..QueueSpec::default()
         };
-        Target::delta(table, self.client.client, queue)
+        let client = ClientSpec::new(self.client.client, queue);
+        let mut table = TableSpec::new(client, self.commit.autocommit_duration_ms);
+        table.poll = self.poll.policy();
+        table.set_poll_interval(self.poll.poll_interval_ms);
+        Target::delta(table)
     }
 
     /// Makes the settings from flags that were checked.

@@ -14,7 +14,7 @@ use crate::run::roles::process::until_stopped;
 use crate::spec::client::Client;
 use crate::spec::options::{MAX_PRELOADED_VERSIONS, WriteArgs};
 use crate::transport::delta::Preload;
-use s3mq_queue::command::{OptionalColumn, PreloadOptions, Writers};
+use s3mq_queue::command::{OptionalColumn, PreloadOptions};
 use s3mq_queue::storage::{LakePath, Needs};
 
 /// Age a queue: add many versions to it, with data files of one message each
@@ -77,16 +77,14 @@ fn parse_producers(text: &str) -> Result<NonZeroU16, String> {
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let options = PreloadOptions {
         versions: args.versions,
+        producers: args.producers,
+        group_commit: args.group_commit == Some(true),
         checkpoint_interval: args.checkpoint.interval_or_default(Client::S3mq),
         columns: args.columns,
         append_to_existing: args.write.append_to_existing,
         anchor: s3mq_clock::Anchor::now(),
     };
-    let writers = Writers {
-        producers: args.producers,
-        group_commit: args.group_commit == Some(true),
-    };
-    let preload = Preload { options, writers };
+    let preload = Preload { options };
 
     let role = &args.role;
     role.serve_metrics()?;

@@ -23,7 +23,7 @@ use crate::spec::options::{
 };
 use crate::spec::settings::{DEFAULT_GRACE, ProducerSettings, refuse_empty_schedule};
 use crate::spec::workload::{MessageKeys, Records, RowTable, Schedule, Share};
-use crate::spec::{QueueSpec, RunSpec, TableSpec, Target};
+use crate::spec::{ClientSpec, GroupCommit, QueueSpec, RunSpec, TableSpec, Target};
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Needs};
 
@@ -144,7 +144,7 @@ struct ProducerArgs {
     #[command(flatten)]
     group_commit: GroupCommitArgs,
 
-    /// How a producer with --group-commit learns of the other producers' files and commits: `auto`
+    /// How a producer in a group learns of the other producers' files and commits: `auto`
     /// uses the store's notifications if it has any (MinIO); `adaptive` and `fixed` poll
     #[arg(long, value_enum, default_value = "auto", hide_possible_values = true)]
     poll: PollPolicy,
@@ -228,16 +228,17 @@ impl ProducerArgs {
     }
 
     fn table_target(&self, hedging: bool) -> Target {
-        let client = self.client.client;
-        let mut table = TableSpec::new(self.commit.autocommit_duration_ms);
-        table.data_encoding = self.format.data_encoding;
-        table.set_checkpoint_interval(self.checkpoint.checkpoint_interval, client);
         let queue = QueueSpec {
-            has_group_commit: self.group_commit.is_on(),
+            group_commit: GroupCommit::of_option(self.group_commit.given()),
             notifications: self.poll == PollPolicy::Auto,
             hedging,
         };
-        Target::delta(table, client, queue)
+        let client = ClientSpec::new(self.client.client, queue);
+        Target::delta(TableSpec {
+            given_checkpoint_interval: self.checkpoint.checkpoint_interval,
+            data_encoding: self.format.data_encoding,
+            ..TableSpec::new(client, self.commit.autocommit_duration_ms)
+        })
     }
 
     /// Makes the settings from flags that were checked, and reads the payload file.

@@ -8,7 +8,7 @@ use crate::cli::parsing::values::parse_start;
 use crate::cli::storage::StorageArgs;
 use crate::console::process::signals;
 use crate::console::terminal::print_verbatim;
-use crate::transport::delta::{connect_store, resolve_start};
+use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{Position, Queue, StartAt, SubscriptionName};
 
@@ -110,9 +110,7 @@ async fn seek(queue: &Queue, name: &str, target: Target) -> Result<String, Failu
             Ok(format!("a snapshot of version {}", position.version))
         }
         Target::Start(start) => {
-            let queue = queue.bound_to_one_table();
-            let start = resolve_start(start, &queue, None).await?;
-            let position = queue.seek(name, start.into()).await?;
+            let position = queue.seek(name, start).await?;
             Ok(format!("version {}", position.version))
         }
         Target::Position(wanted) => {

@@ -9,7 +9,6 @@ use crate::cli::declarations::declared;
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::console::advice;
 use crate::console::terminal::print_verbatim;
-use crate::judge::interval_name;
 use crate::results::record::CommandKind;
 use crate::run::bench::{duration, tune};
 use crate::spec::assertion::Assertion;
@@ -153,7 +152,7 @@ fn bench_command(
 ) -> String {
     let mut words = vec![format!(
         "s3mq bench --rate {rate} --commit-interval {}",
-        interval_name(best.spec.commit_interval()).replace(' ', "")
+        best.interval_name().replace(' ', "")
     )];
     if best.spec.has_group_commit() {
         words.push("--group-commit".to_owned());

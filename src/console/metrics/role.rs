@@ -4,27 +4,24 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::base::measure::LatencySummary;
 use crate::results::events::{Event, SubscriptionSummary};
-use s3mq_queue::command::prometheus::{Kind, Metric, Page, catalog, with_label};
+use s3mq_queue::command::prometheus::{Metric, Page, catalog};
 
 const NO_LABELS: &str = "";
 
-const SEND_DELAY: Metric = Metric {
-    name: "s3mq_send_delay_seconds",
-    kind: Kind::Summary,
-    help: "Time from due to sent, in the latest interval with messages",
-};
+const SEND_DELAY: Metric = Metric::summary(
+    "s3mq_send_delay_seconds",
+    "Time from due to sent, in the latest interval with messages",
+);
 
-const COMMIT_TIME: Metric = Metric {
-    name: "s3mq_commit_seconds",
-    kind: Kind::Summary,
-    help: "Duration of commits, in the latest interval with one",
-};
+const COMMIT_TIME: Metric = Metric::summary(
+    "s3mq_commit_seconds",
+    "Duration of commits, in the latest interval with one",
+);
 
-const LATENCY: Metric = Metric {
-    name: "s3mq_latency_seconds",
-    kind: Kind::Summary,
-    help: "Time from due to received, in the latest interval with messages",
-};
+const LATENCY: Metric = Metric::summary(
+    "s3mq_latency_seconds",
+    "Time from due to received, in the latest interval with messages",
+);
 
 const RECEIVER_PERMITS: Metric = Metric {
     help: "Messages that a receiver has room for",
@@ -129,12 +126,16 @@ impl RoleMetrics {
         self.set(catalog::UNACKNOWLEDGED, activity.unacknowledged as f64);
         self.set(catalog::AWAITING, activity.awaiting_redelivery as f64);
         for (receiver, permits) in summary.permits.iter().enumerate() {
-            let labels = with_label(NO_LABELS, "receiver", &receiver.to_string());
-            self.page.set(RECEIVER_PERMITS, &labels, *permits as f64);
+            self.page.set_labelled(
+                RECEIVER_PERMITS,
+                "receiver",
+                &receiver.to_string(),
+                *permits as f64,
+            );
         }
         for (reason, seconds) in &activity.waited_seconds {
-            let labels = with_label(NO_LABELS, "reason", reason.into());
-            self.page.set(catalog::WAITED, &labels, *seconds);
+            self.page
+                .set_labelled(catalog::WAITED, "reason", reason.into(), *seconds);
         }
     }
 
@@ -151,8 +152,8 @@ impl RoleMetrics {
             ("0.95", latency.p95_us),
             ("0.99", latency.p99_us),
         ] {
-            let labels = with_label(NO_LABELS, "quantile", quantile);
-            self.page.set(metric, &labels, us as f64 / 1e6);
+            self.page
+                .set_labelled(metric, "quantile", quantile, us as f64 / 1e6);
         }
     }
 }

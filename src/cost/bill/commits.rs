@@ -53,6 +53,7 @@ impl Deployment {
     /// The fewest files and commits that the run's messages would take on the priced store.
     fn expected_writes(&self, step: &StepReport) -> Writes {
         let seconds = step.producer.sending_seconds;
+        let per_second = step.rate.per_second();
         let mut writes = Writes {
             files: 0.0,
             commits: 0.0,
@@ -77,13 +78,13 @@ impl Deployment {
                 files = most_files;
             }
 
-            let asked = if self.has_group_commit {
+            let asked = if self.has_group_commit(per_second) {
                 most_files
             } else {
                 files
             };
             if asked > 0.0 {
-                let commits = asked.min(self.max_table_commits() * seconds);
+                let commits = asked.min(self.max_table_commits(per_second) * seconds);
                 writes.commits += commits;
                 writes.files += files * commits / asked;
             }

@@ -13,7 +13,7 @@ use crate::results::result::StepReport;
 use crate::spec::info::RunInfo;
 use crate::spec::options::DELETED_FILE_RETENTION;
 use crate::spec::prices::{GIGABYTE, Prices};
-use s3mq_queue::command::IDLE_LIST_INTERVAL;
+use s3mq_queue::ConsumerBuilder;
 
 impl Traffic {
     /// The cost of this traffic, and of an idle consumer that polls once every `idle_pause`.
@@ -38,7 +38,7 @@ impl Traffic {
         let gigabytes_per_month = self.files.bytes * MONTH_SECONDS / GIGABYTE;
         let idle_load = Load {
             gets: times_per_second(idle_pause),
-            lists: times_per_second(IDLE_LIST_INTERVAL),
+            lists: times_per_second(ConsumerBuilder::IDLE_LIST_INTERVAL),
             ..Load::default()
         };
 
@@ -70,16 +70,17 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     }
 
     let prices = &info.pricing.prices;
-    let traffic = Traffic::billed(step, &Deployment::new(info));
+    let deployment = Deployment::new(info);
+    let traffic = Traffic::billed(step, &deployment);
     let mut cost = traffic.cost(
         prices,
         info.price_basis.kms_per_million,
-        info.spec.idle_pause(),
+        deployment.idle_pause,
     );
 
     let consumers = info.spec.topic.consumers;
     if let Some(subscription) = info.spec.subscribed().first() {
-        let requests = subscription.options.requests_a_second(consumers);
+        let requests = subscription.requests_a_second(consumers);
         cost = cost.with_subscription(prices, requests.map(|count| count / f64::from(consumers)));
     }
 

@@ -14,10 +14,12 @@ use super::{Deployment, Stored, Traffic};
 use crate::base::units::{Rate, Seconds};
 use crate::results::cost::Load;
 use crate::results::cost::bill::{Bill, Charges};
+use crate::spec::GroupCommit;
 use crate::spec::client::Client;
 use crate::spec::options::DELETED_FILE_RETENTION;
 use crate::spec::prices::GIGABYTE;
-use s3mq_queue::command::{CheckpointCost, IDLE_LIST_INTERVAL, RetentionOptions};
+use s3mq_queue::ConsumerBuilder;
+use s3mq_queue::command::{CheckpointCost, RetentionOptions};
 
 /// The approximate bytes that one data file takes in a checkpoint.
 struct FileBytes {
@@ -127,7 +129,7 @@ impl Deployment {
     /// The minimum cost of this traffic's data files, as [`Bill::floor`] defines it.
     fn floor(&self, traffic: &Traffic, rate: Rate) -> Charges {
         let with_group_commit = Self {
-            has_group_commit: self.client == Client::S3mq,
+            group_commit: GroupCommit::of_option(Some(self.client == Client::S3mq)),
             ..self.clone()
         };
         let group_commits = with_group_commit.writes_per_second(rate).commits;
@@ -184,7 +186,9 @@ impl Deployment {
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
         let lists = match self.client {
-            Client::S3mq => self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64(),
+            Client::S3mq => {
+                self.all_followers() / ConsumerBuilder::IDLE_LIST_INTERVAL.as_secs_f64()
+            }
             Client::Deltalake => 0.0,
         };
         let polls = Load {
@@ -250,7 +254,7 @@ impl Deployment {
         let tables = f64::from(self.tables);
         let last_version = traffic.entries.objects * MONTH_SECONDS / tables;
         let files_per_version = traffic.files.objects / traffic.entries.objects;
-        let bytes_per_version = files_per_version * self.file_bytes().live;
+        let bytes_per_version = files_per_version * self.file_bytes(traffic).live;
 
         let mut checkpoints = Stored::default();
         let mut version = interval;
@@ -263,8 +267,8 @@ impl Deployment {
     }
 
     /// The bytes per data file in a checkpoint, including the statistics of the file's rows.
-    fn file_bytes(&self) -> FileBytes {
-        let mut bytes = if self.has_group_commit {
+    fn file_bytes(&self, traffic: &Traffic) -> FileBytes {
+        let mut bytes = if self.has_group_commit(traffic.messages) {
             GROUP_FILE_BYTES
         } else {
             FILE_BYTES
@@ -275,7 +279,7 @@ impl Deployment {
 
     /// The size of one checkpoint, summed over all tables.
     fn checkpoint_bytes(&self, traffic: &Traffic, retention: Seconds) -> f64 {
-        let FileBytes { live, removed } = self.file_bytes();
+        let FileBytes { live, removed } = self.file_bytes(traffic);
         traffic.files.objects * (retention.as_f64() * live + REMOVED_FILE_SECONDS * removed)
     }
 
@@ -385,7 +389,7 @@ mod tests {
     use crate::spec::tests::{info_of, rows_of};
     use crate::spec::workload::KeyColumn;
     use s3mq_clock::Anchor;
-    use s3mq_queue::command::{PreloadOptions, Writers};
+    use s3mq_queue::command::PreloadOptions;
     use s3mq_queue::storage::Config;
     use s3mq_queue::{Queue, command};
     use s3mq_server::{Faults, Server};
@@ -510,17 +514,15 @@ mod tests {
             let anchor = Anchor::now();
             let ageing = PreloadOptions {
                 versions,
+                producers: std::num::NonZeroU16::MIN,
+                group_commit: false,
                 checkpoint_interval: if only_ages { 2 * versions } else { 0 },
                 columns,
                 append_to_existing: false,
                 anchor,
             };
-            let writers = Writers {
-                producers: std::num::NonZeroU16::MIN,
-                group_commit: false,
-            };
             queue
-                .preload(ageing, writers, || Some(vec![0]), |_| {})
+                .preload(ageing, || Some(vec![0]), |_| {})
                 .await
                 .unwrap();
             stored_files += versions as f64;

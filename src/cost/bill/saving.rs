@@ -8,6 +8,7 @@ use super::doubt::BillRange;
 use crate::base::amounts::dollars;
 use crate::base::units::Rate;
 use crate::cost::{Deployment, PricedTraffic};
+use crate::spec::GroupCommit;
 use crate::spec::options::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
 use crate::spec::prices::Prices;
 use crate::spec::store::StoreKind;
@@ -110,13 +111,11 @@ impl PricedTraffic {
 
         let mut usd_per_month = [before.lowest - after.lowest, before.highest - after.highest];
         usd_per_month.sort_by(f64::total_cmp);
+        let is_turned_on = self.deployment.group_commit == GroupCommit::On;
         Some(Saving {
             change,
             usd_per_month,
-            group_commit: self
-                .deployment
-                .has_group_commit
-                .then_some(changed.has_group_commit),
+            group_commit: changed.group_commit.as_option().filter(|_| is_turned_on),
         })
     }
 }
@@ -137,7 +136,7 @@ impl Deployment {
         // Group commit adds latency, because it lists files and waits for the slowest producer. It
         // is suggested only if the objective leaves time for that.
         let has_time = spare_seconds.is_none_or(|spare| spare > 0.0);
-        if !self.has_group_commit && self.suits_group_commit(rate) && has_time {
+        if !self.has_group_commit(rate.per_second()) && self.suits_group_commit(rate) && has_time {
             changes.push(Change::GroupCommit);
         }
         if let Some(spare_seconds) = spare_seconds {
@@ -183,7 +182,7 @@ impl Deployment {
                 settings.lease = settings.lease.max(KAFKA_LEASE);
                 settings.ack_interval = settings.ack_interval.max(KAFKA_ACK_INTERVAL);
             }
-            Change::GroupCommit => changed.has_group_commit = true,
+            Change::GroupCommit => changed.group_commit = GroupCommit::On,
             Change::LongerInterval { commit_interval_ms } => {
                 changed.commit_seconds = commit_interval_ms as f64 / 1e3;
                 if !self.polls_at_fixed_times {
@@ -194,7 +193,9 @@ impl Deployment {
             Change::FewerProducers { producers } => {
                 changed.set_producers(producers);
                 // Group commit only adds a LIST to each commit of a lone producer.
-                changed.has_group_commit &= changed.shares_tables();
+                if !changed.shares_tables() {
+                    changed.group_commit = GroupCommit::Off;
+                }
             }
             // Compression changes only the traffic.
             Change::Compression => {}

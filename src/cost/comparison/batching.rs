@@ -42,6 +42,7 @@ impl Batching {
     pub(super) fn new(info: &RunInfo) -> Self {
         let sampled = info.compression.kafka_batches.clone();
         let store_interval = sampled.as_ref().and_then(|batches| batches.store_interval);
+        let store_interval = store_interval.or(info.spec.commit_interval());
         Self {
             sampled,
             sampled_with_zstd: info.compression.kafka_batches_with_zstd.clone(),
@@ -49,7 +50,7 @@ impl Batching {
             producers: info.spec.topic.producers.into(),
             open_partitions: open_partitions(info, partitions(info) as f64),
             linger_seconds: linger_ms(info).unwrap_or(DEFAULT_LINGER_MS) / 1e3,
-            store_interval: store_interval.unwrap_or(info.spec.commit_interval()),
+            store_interval: store_interval.unwrap_or(CommitInterval::Auto),
             correction: 1.0,
         }
     }

@@ -205,7 +205,8 @@ impl<'a> SampleFile<'a> {
     }
 
     fn bytes(self) -> Result<u64, PlanError> {
-        let format = self.info.spec.format_args().data_format();
+        let spec = &self.info.spec;
+        let format = spec.stored_table().format_args(&spec.topic).data_format();
         self.batch.file_bytes(format).map_err(PlanError::Encoding)
     }
 }

@@ -50,6 +50,8 @@ pub(crate) struct RatePlan {
     /// The minimum and the maximum, as in all pairs below.
     pub(crate) gets: [u64; 2],
     pub(crate) lists: [u64; 2],
+    /// Whether the producers share their commits at this rate.
+    pub(crate) group_commit: bool,
     /// What the bench pays for its requests.
     pub(crate) usd: [f64; 2],
     /// The requests at this rate in the steady state. The fields below describe production at the
@@ -173,7 +175,7 @@ impl Plan {
         rates: &[Rate],
         limits: &[LatencyLimit],
     ) -> Result<Self, PlanError> {
-        if info.spec.commit_interval() == CommitInterval::Auto {
+        if info.spec.commit_ms().is_none() {
             return Err(PlanError::AutoInterval);
         }
 
@@ -198,7 +200,8 @@ impl Plan {
     pub(crate) fn preload_usd(&self) -> f64 {
         let spec = &self.info.spec;
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
-        let puts = 2 * spec.preload_versions() * u64::from(spec.topic.tables);
+        let versions = spec.table().map_or(0, |table| table.preload_versions);
+        let puts = 2 * versions * u64::from(spec.topic.tables);
         puts as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 
@@ -312,7 +315,8 @@ impl<'a> Planner<'a> {
             kafka: self.kafka.cost_on(&self.kafka.cluster, billed_rate),
             kafka_tuned: costs.kafka_cost().on(ClusterName::Tuned).cloned(),
             costs,
-            autocommit_duration_ms: info.spec.commit_interval(),
+            autocommit_duration_ms: info.spec.stored_table().commit_interval,
+            group_commit: deployment.has_group_commit(rate.per_second()),
             variant: info.origin.variant.to_text(),
         })
     }

@@ -1,7 +1,7 @@
 //! Calculates the least and the most traffic of a workload. The same model is used for plans, for a
 //! bill's minimum cost, and to predict a run's traffic at another rate.
 
-use s3mq_queue::command::{IDLE_LIST_INTERVAL, RANGE_BYTES, ranges_of};
+use s3mq_queue::ConsumerBuilder;
 
 use super::{EntryReads, Traffic};
 use crate::base::units::Rate;
@@ -41,12 +41,16 @@ impl Deployment {
         };
 
         let loads = Loads {
-            uploads: self.upload_load(files, commits),
+            uploads: self.upload_load(messages, files, commits),
             commits: Load {
                 puts: commits,
                 gets: entry_reads.producers,
                 // The producer that makes a group commit first lists the files of the others.
-                lists: if self.has_group_commit { commits } else { 0.0 },
+                lists: if self.has_group_commit(messages) {
+                    commits
+                } else {
+                    0.0
+                },
                 bytes_sent: entries.bytes,
                 ..Load::default()
             },
@@ -77,7 +81,7 @@ impl Deployment {
     }
 
     /// The requests with which producers upload `files`.
-    fn upload_load(&self, files: Stored, commits: f64) -> Load {
+    fn upload_load(&self, messages: f64, files: Stored, commits: f64) -> Load {
         let mut load = Load {
             puts: files.objects,
             bytes_sent: files.bytes,
@@ -85,7 +89,7 @@ impl Deployment {
         };
         // The producer that makes a group commit reads the footers of the other producers' files,
         // because it needs the statistics of their rows.
-        if self.has_group_commit && self.rows.is_some() {
+        if self.has_group_commit(messages) && self.rows.is_some() {
             load.gets = (files.objects - commits).max(0.0);
         }
         load
@@ -94,7 +98,7 @@ impl Deployment {
     /// The requests with which consumers download `files`. A large file takes several range GETs.
     fn download_load(&self, files: Stored) -> Load {
         let bytes_per_file = (files.bytes / files.objects) as u64;
-        let ranges_per_file = ranges_of(bytes_per_file, RANGE_BYTES) as f64;
+        let ranges_per_file = ConsumerBuilder::gets_for(bytes_per_file) as f64;
         let fetching_once = Load {
             gets: files.objects * ranges_per_file,
             bytes_received: files.bytes,
@@ -118,7 +122,8 @@ impl Deployment {
         most.loads.commits.puts += self.lost_commits(&least);
         most.loads.commits.gets *= 1.0 + PRODUCER_MISSES;
         most.loads.finding_commits.gets += misses.max(self.idle_polls());
-        most.loads.finding_commits.lists += followers / IDLE_LIST_INTERVAL.as_secs_f64();
+        most.loads.finding_commits.lists +=
+            followers / ConsumerBuilder::IDLE_LIST_INTERVAL.as_secs_f64();
         most
     }
 
@@ -130,7 +135,7 @@ impl Deployment {
         let producers = f64::from(self.producers);
         let largest_batch = 1.1 * least.messages * self.commit_seconds / producers;
         let gets_full = largest_batch > self.messages_per_full_file;
-        if !gets_full || self.has_group_commit {
+        if !gets_full || self.has_group_commit(least.messages) {
             return 0.0;
         }
 

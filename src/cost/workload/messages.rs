@@ -4,6 +4,7 @@
 use crate::cost::{Obstacle, Traffic};
 use crate::results::result::StepReport;
 use crate::spec::PayloadFile;
+use crate::spec::Target;
 use crate::spec::info::RunInfo;
 use crate::spec::workload::Payload;
 
@@ -171,16 +172,14 @@ fn compression_warning(info: &RunInfo) -> Option<String> {
         .payload_file
         .as_ref()
         .map(PayloadFile::stats);
-    let Some(kafka) = info.spec.kafka() else {
-        return info
-            .spec
-            .topic
-            .message
-            .data_file_warning(info.spec.format_args(), records);
+    let topic = &info.spec.topic;
+    let kafka = match &info.spec.target {
+        Target::Kafka(kafka) => kafka,
+        Target::Delta(table) => {
+            let format = table.format_args(topic);
+            return topic.message.data_file_warning(format, records);
+        }
     };
     let setting = format!("Kafka's compression.type={}", kafka.codec()?);
-    info.spec
-        .topic
-        .message
-        .compression_warning(&setting, records)
+    topic.message.compression_warning(&setting, records)
 }

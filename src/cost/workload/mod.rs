@@ -6,16 +6,16 @@ pub(super) mod writes;
 use std::time::Duration;
 
 use s3mq_queue::SubscriptionType;
-use s3mq_queue::command::SubscriptionOptions;
 
 use self::messages::Messages;
 use crate::base::units::{Rate, Seconds};
 use crate::cost::time::HOURS_A_MONTH;
 use crate::results::cost::Load;
 use crate::results::result::StepReport;
+use crate::spec::GroupCommit;
 use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
-use crate::spec::options::CommitInterval;
+use crate::spec::options::{CommitInterval, PollPolicy, Subscribed};
 use crate::spec::prices::{PRICED_REGION, Prices};
 use crate::spec::store::StoreKind;
 use crate::spec::workload::{
@@ -29,7 +29,7 @@ const STEADY_MESSAGES: f64 = 5.0;
 /// A subscription's settings and its number of consumers.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscription {
-    pub(crate) settings: SubscriptionOptions,
+    pub(crate) settings: Subscribed,
     consumers_per_table: u16,
 }
 
@@ -60,8 +60,7 @@ pub(crate) struct Deployment {
     /// The number of producers on all tables together.
     pub(crate) producers: u16,
     pub(crate) tables: u16,
-    /// Whether group commit is on.
-    pub(crate) has_group_commit: bool,
+    pub(crate) group_commit: GroupCommit,
     pub(crate) commit_seconds: f64,
     /// Whether the commit interval is `auto`, so that the store's latency determines it.
     pub(crate) has_auto_interval: bool,
@@ -95,10 +94,12 @@ pub(crate) struct Deployment {
 impl Deployment {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let spec = &info.spec;
+        // Of a run on Kafka, only the topic and the prices are read.
+        let table = spec.stored_table();
         let messages_that_fit = (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor();
         let subscribed = spec.subscribed().pop();
         let subscription = subscribed.map(|subscribed| Subscription {
-            settings: subscribed.options,
+            settings: subscribed,
             consumers_per_table: spec.topic.consumers,
         });
         let messages = Messages::new(info);
@@ -108,7 +109,7 @@ impl Deployment {
         };
 
         Self {
-            client: spec.client().unwrap_or_default(),
+            client: table.client(),
             arrival: spec.topic.arrival,
             shares: producer_shares(partition_keys.as_ref(), spec.topic.producers),
             partition_keys,
@@ -117,14 +118,14 @@ impl Deployment {
             records: spec.topic.payload_file.as_ref().map(|file| file.records),
             producers: spec.topic.producers,
             tables: spec.topic.tables,
-            has_group_commit: spec.has_group_commit(),
-            commit_seconds: spec.commit_interval().as_duration().as_secs_f64(),
-            has_auto_interval: spec.commit_interval() == CommitInterval::Auto,
+            group_commit: spec.group_commit(),
+            commit_seconds: table.commit_interval.as_duration().as_secs_f64(),
+            has_auto_interval: table.commit_interval == CommitInterval::Auto,
             subscription,
-            idle_pause: spec.idle_pause(),
-            polls_at_fixed_times: spec.polls_at_fixed_times(),
-            checkpoint_interval: spec.checkpoint_interval(),
-            makes_extra_checkpoints: spec.given_checkpoint_interval().is_none(),
+            idle_pause: table.polling().longest_pause(),
+            polls_at_fixed_times: table.poll == PollPolicy::Fixed,
+            checkpoint_interval: table.checkpoint_interval(),
+            makes_extra_checkpoints: table.given_checkpoint_interval.is_none(),
             retention: spec.topic.features.retention,
             round_interval: None,
             average_rate: info.spec.topic.average_rate,

@@ -4,9 +4,14 @@
 //! get full. So a lower rate saves bytes but no requests, unless files were full or intervals
 //! become empty.
 
+use std::time::Duration;
+
+use s3mq_queue::command::GroupRule;
+
 use super::Deployment;
 use crate::base::units::{Rate, grouped};
 use crate::cost::time::DAY_SECONDS;
+use crate::spec::GroupCommit;
 use crate::spec::options::{COMPRESSION_WINDOW_BYTES, compresses_too_well};
 use crate::spec::store::StoreKind;
 use crate::spec::workload::{Arrival, records_per_producer};
@@ -26,13 +31,33 @@ pub(crate) struct CrowdedTable {
 }
 
 impl Deployment {
+    /// Whether the producers share their commits if they send this many messages a second together.
+    pub(crate) fn has_group_commit(&self, per_second: f64) -> bool {
+        if self.group_commit != GroupCommit::Auto {
+            return self.group_commit == GroupCommit::On;
+        }
+        let messages = per_second * self.batch_seconds();
+        let mut steady_producers = 0;
+        for equal_shares in self.shares.chunk_by(|a, b| a == b) {
+            let share = equal_shares[0];
+            let busy_share =
+                self.busy_chance(messages, share) * self.commit_seconds / self.batch_seconds();
+            let fills_files = messages * share > self.messages_per_full_file;
+            if !fills_files && GroupRule::is_steady(1.0 - busy_share) {
+                steady_producers += equal_shares.len();
+            }
+        }
+        let interval = Duration::from_secs_f64(self.commit_seconds);
+        GroupRule::pays(steady_producers / usize::from(self.tables), interval)
+    }
+
     /// The commits a second that one table takes on the priced store, as measured on the models of
     /// S3. Other stores are assumed to be like S3 Standard.
-    pub(crate) fn max_table_commits(&self) -> f64 {
+    pub(crate) fn max_table_commits(&self, per_second: f64) -> f64 {
         let is_express = self.priced_store == Some(StoreKind::Express);
         let commits = if is_express { 85.0 } else { 21.0 };
         // A group commit lists the files of the others first.
-        if self.has_group_commit {
+        if self.has_group_commit(per_second) {
             commits / 2.0
         } else {
             commits
@@ -41,7 +66,7 @@ impl Deployment {
 
     pub(crate) fn crowded_table(&self, rate: Rate) -> Option<CrowdedTable> {
         let asked_per_second = self.writes_per_second(rate).commits / f64::from(self.tables);
-        let max_per_second = self.max_table_commits();
+        let max_per_second = self.max_table_commits(rate.per_second());
         (asked_per_second.round() > max_per_second).then_some(CrowdedTable {
             asked_per_second,
             max_per_second,
@@ -71,14 +96,15 @@ impl Deployment {
         }
 
         let mut commits = 0.0;
-        if self.has_group_commit {
+        let per_second = messages / seconds;
+        if self.has_group_commit(per_second) {
             for table in 0..tables {
                 let share = self.shares.iter().skip(table).step_by(tables).sum();
                 commits += intervals * self.busy_chance(messages_per_interval, share);
             }
         } else {
             // If files fill up faster than a table takes commits, a commit carries several files.
-            let most = self.max_table_commits() * tables as f64 * seconds;
+            let most = self.max_table_commits(per_second) * tables as f64 * seconds;
             commits = files.min(batches.max(most));
         }
         Writes { files, commits }

@@ -52,9 +52,7 @@ pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
 /// own bench didn't vary them.
 fn value_in(info: &RunInfo, setting: Setting) -> Option<VariedOption> {
     match setting {
-        Setting::CommitInterval if info.spec.kafka().is_none() => {
-            Some(VariedOption::interval(info.spec.commit_interval()))
-        }
+        Setting::CommitInterval => info.spec.commit_interval().map(VariedOption::interval),
         Setting::Client => info.spec.client().map(VariedOption::client),
         Setting::Transport => Some(VariedOption::transport(info.spec.transport())),
         _ => info.origin.variant.get(setting).cloned(),

@@ -215,14 +215,14 @@ impl<'a> Focus<'a> {
         // advice in that case is how to save money. It wouldn't help if files are full earlier,
         // or if producers race for the same versions, since they would then race more often.
         let spec = &self.sweep.info().spec;
-        let has_races = spec.topic.producers > spec.topic.tables && !spec.has_group_commit();
+        let has_races = spec.topic.producers > spec.topic.tables && !run.has_group_commit();
         let may_shorten = !meets_objective
             && !has_races
             && self.sweep.info().full_file_ms(run.rate()).is_none()
             && !has_redeliveries(&run.measured)
             && can_afford_shorter_interval(run)
             && self.failed.is_none_or(can_afford_shorter_interval);
-        let interval_us = run.info.spec.commit_interval().ms().unwrap_or(0) as f64 * 1e3;
+        let interval_us = run.info.spec.commit_ms().unwrap_or(0) as f64 * 1e3;
         let is_overloaded = run
             .measured
             .has_host_with(MachineLoad::is_overloaded_by_others);
@@ -337,7 +337,7 @@ pub(super) fn store_conditions(info: &RunInfo) -> Vec<&'static str> {
 /// Whether a run on a store was shorter than its commit interval. A producer commits when it ends,
 /// so no message of such a run waits for a whole interval.
 pub(super) fn ended_within_first_interval(run: &Run) -> bool {
-    let Some(interval_ms) = run.info.spec.commit_interval().ms() else {
+    let Some(interval_ms) = run.info.spec.commit_ms() else {
         return false;
     };
     let is_shorter = run.measured.producer.sending_seconds < interval_ms as f64 / 1e3;

@@ -8,7 +8,7 @@ use super::wording::{paragraph, place_and_duration};
 use crate::base::amounts::counted;
 use crate::judge::result_set::ResultSet;
 use crate::judge::sweep::Sweep;
-use crate::judge::workload::{settings_of_each_system, workload_clause};
+use crate::judge::workload::{settings_as_chosen, workload_clause};
 use crate::spec::info::RunInfo;
 
 impl ResultSet {
@@ -93,7 +93,7 @@ fn workload(sweeps: &[Sweep]) -> String {
         clause += &format!("; {} messages/s", rate.grouped());
     }
     let mut clauses = vec![clause];
-    clauses.extend(settings_of_each_system(&infos));
+    clauses.extend(settings_as_chosen(sweeps));
     paragraph(&clauses)
 }
 

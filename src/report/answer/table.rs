@@ -318,10 +318,7 @@ impl<'a> Columns<'a> {
         percentiles.dedup();
 
         let varied_settings = varied_settings(runs.iter().map(|(sweep, _)| &sweep.variant));
-        let group_commits = distinct(
-            runs.iter()
-                .map(|(sweep, _)| sweep.info().spec.has_group_commit()),
-        );
+        let group_commits = distinct(runs.iter().map(|(_, run)| run.has_group_commit()));
         let mut prices = distinct(runs.iter().map(|(_, run)| prices_suffix(run)));
         let common_prices = if prices.len() == 1 && runs.len() > 1 && !has_candidates {
             prices.pop()
@@ -359,7 +356,7 @@ impl<'a> Columns<'a> {
             Kind::Variants => {
                 row.push_variant(&self.varied_settings, &sweep.variant);
                 if self.shows_group_commit {
-                    let is_on = sweep.info().spec.has_group_commit();
+                    let is_on = run.has_group_commit();
                     row.push_optional(
                         Setting::GroupCommit.flag(),
                         run.measured.has_store().then(|| is_on.to_string()),

@@ -91,13 +91,13 @@ fn add_equally_fast(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
 
 /// Tells the user what to set, as a clause: `commit every 500 ms`.
 fn recommendation(sweeps: &[Sweep], best: &Sweep) -> String {
-    if best.info().spec.commit_interval() == CommitInterval::Auto {
+    if best.info().spec.commit_interval() == Some(CommitInterval::Auto) {
         return "use --commit-interval auto".to_owned();
     }
 
     let mut clause = format!("commit every {}", best.info().commits_name());
-    // Say explicitly that group commit is off, because a bench with several producers may turn it
-    // on by default.
+    // Say explicitly that group commit is off, because several producers may otherwise join a
+    // group by themselves.
     let has_tried_group_commit = sweeps
         .iter()
         .any(|sweep| sweep.info().spec.has_group_commit());

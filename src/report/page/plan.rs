@@ -47,7 +47,8 @@ impl<'a> PlanChart<'a> {
         }
     }
 
-    /// The featured variant, and the next best ones that Kafka's lines are right for too.
+    /// The variants to draw: the featured one, and the next best ones with the same cost of Kafka,
+    /// since the chart has Kafka's lines only once.
     pub(crate) fn variants(&self) -> Vec<PlannedRate<'a>> {
         let featured = self.answer.featured();
         let costs = &featured.rate.costs;
@@ -66,10 +67,10 @@ impl<'a> PlanChart<'a> {
     /// Adds the line of a variant, which has these `costs` at [`Self::rates`].
     pub(crate) fn add(&mut self, variant: PlannedRate, costs: &[CostComparison]) {
         let name = variant.plan.variant.qualify(variant.store_name());
-        let colour = match self.store_lines.len() {
-            0 => FIRST_COLOUR,
-            earlier => KAFKA_COLOUR + earlier,
-        };
+        let mut free_colours = (FIRST_COLOUR..).filter(|colour| *colour != KAFKA_COLOUR);
+        let colour = free_colours
+            .nth(self.store_lines.len())
+            .unwrap_or(FIRST_COLOUR);
         let values = costs.iter().map(|costs| Some(costs.store.cost.high_usd()));
         self.store_lines
             .push(Line::solid(name, colour, values.collect()));

@@ -60,12 +60,12 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
     chart
 }
 
-/// Names the variants for which the bench has turned group commit on, unless it did so for all.
+/// Names the variants whose producers have chosen group commit, unless those of all have.
 fn chosen_group_commit(sweeps: &[Sweep]) -> Option<String> {
     let mut names = Vec::new();
     for sweep in sweeps {
-        if sweep.info().spec.has_group_commit() && sweep.variant.get(Setting::GroupCommit).is_none()
-        {
+        let has_group_commit = sweep.rates.iter().any(|run| run.has_group_commit());
+        if has_group_commit && sweep.variant.get(Setting::GroupCommit).is_none() {
             names.push(sweep.variant.to_string());
         }
     }

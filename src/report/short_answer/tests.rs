@@ -61,7 +61,7 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RunResult)) -> Sweep 
 /// Makes `sweeps` the commit intervals of one bench.
 fn as_intervals(mut sweeps: Vec<Sweep>) -> Vec<Sweep> {
     for sweep in &mut sweeps {
-        let interval = VariedOption::interval(sweep.info().spec.commit_interval());
+        let interval = VariedOption::interval(sweep.info().spec.commit_interval().unwrap());
         sweep.variant.options = vec![interval];
     }
     sweeps

@@ -66,7 +66,7 @@ impl Capacity {
     /// Refuses a latency objective that no rate can meet, because waiting for the next commit
     /// already exceeds it.
     pub(crate) fn check(objective: &[Assertion], spec: &RunSpec) -> Result<(), Failure> {
-        let interval = spec.commit_interval().as_duration();
+        let interval = spec.batch_interval();
         let Some(limit) = objective
             .iter()
             .find(|assertion| assertion.is_below_commit_wait(interval))

@@ -114,7 +114,7 @@ pub(crate) fn needed_duration(
 fn seconds_to_support(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
     let measured = values_to_support(percentile) / deliveries_per_second(rate, spec);
     // Up to one commit interval is excluded at each end of the measured period.
-    let after_warmup = measured + 2.0 * spec.commit_interval().as_duration().as_secs_f64();
+    let after_warmup = measured + 2.0 * spec.batch_interval().as_secs_f64();
     // The default warm-up is a tenth of the run, and at most 30 s.
     let default_warmup = (after_warmup / 9.0).min(30.0);
     let warmup = spec.timing.warmup_seconds.max(default_warmup);

@@ -90,7 +90,7 @@ impl Recorder {
     /// Adds the runs of `sweeps` that the record doesn't have yet.
     pub(crate) fn plan(&mut self, sweeps: &[Config]) {
         for config in sweeps {
-            let index = self.index_of(config);
+            let index = self.find_or_add(config);
             let runs = &mut self.record.sweeps[index].runs;
             for &rate in &config.rates {
                 if runs.iter().all(|run| run.rate != rate) {
@@ -101,7 +101,7 @@ impl Recorder {
     }
 
     /// The index of a sweep in the record. A new sweep is added.
-    fn index_of(&mut self, config: &Config) -> usize {
+    fn find_or_add(&mut self, config: &Config) -> usize {
         let path = &config.output.output_dir;
         let relative = path.trim_prefix(&self.output_dir);
         let directory = relative.display().to_string();
@@ -125,7 +125,7 @@ impl Recorder {
 
     /// Records a run. It takes the place of the planned or running one of the same rate, if any.
     pub(super) fn set_run(&mut self, config: &Config, run: RunRecord) {
-        let index = self.index_of(config);
+        let index = self.find_or_add(config);
         let runs = &mut self.record.sweeps[index].runs;
         let is_open = |state| matches!(state, RunState::Planned | RunState::Running);
         match runs
@@ -145,7 +145,7 @@ impl Recorder {
                 Some(loss_cause(&run.measured.consumer, &run.measured.subscriptions).to_string());
         }
         self.set_run(config, record);
-        let index = self.index_of(config);
+        let index = self.find_or_add(config);
         let sweep = self.finished.entry(index).or_insert(SummedSweep {
             repetition: config.repetition.unwrap_or(1),
             runs: Vec::new(),
@@ -258,7 +258,7 @@ impl Recorder {
 
     /// Writes the summaries that have the results of a sweep: its own, and that of all variants.
     pub(super) fn write_summaries(&mut self, config: &Config) -> io::Result<()> {
-        let index = self.index_of(config);
+        let index = self.find_or_add(config);
         let Some(sweep) = self.finished.get(&index) else {
             return Ok(());
         };

@@ -235,7 +235,7 @@ impl Roles {
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = by_assignment
                 .entry(consumer.assignment)
-                .or_insert_with(|| Lateness::new(spec.commit_interval().as_duration(), pacing));
+                .or_insert_with(|| Lateness::new(spec.batch_interval(), pacing));
             for &commit in &consumer.commits {
                 lateness.add(commit);
             }

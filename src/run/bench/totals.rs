@@ -142,6 +142,7 @@ fn add_producers(a: ProducerSummary, b: ProducerSummary) -> ProducerSummary {
         file_bytes: a.file_bytes + b.file_bytes,
         commits: a.commits + b.commits,
         commit_retries: a.commit_retries + b.commit_retries,
+        grouped_files: a.grouped_files + b.grouped_files,
         conflicts: a.conflicts + b.conflicts,
         wasted_data_puts: a.wasted_data_puts + b.wasted_data_puts,
         wasted_commit_puts: a.wasted_commit_puts + b.wasted_commit_puts,

@@ -8,7 +8,6 @@ use crate::base::exit::Failure;
 use crate::base::units::{Rate, Seconds};
 use crate::cost::{Deployment, expense};
 use crate::judge::{ResultSet, Run, interval_name};
-use crate::spec::GivenTiming;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
 
@@ -93,9 +92,10 @@ fn distinct_configs(
     Ok(configs)
 }
 
-/// The configurations to try for a commit interval: the user's, and a copy with group commit
-/// toggled if that may do better. Group commit saves requests on a busy table, but is slow if
-/// producers send only occasionally.
+/// The configurations to try for a commit interval. Unless the user has chosen, the first has the
+/// choice of group commit that steady producers make, and a second has the other choice if that may
+/// do better. Group commit saves requests on a busy table, but is slow if producers send only
+/// occasionally.
 fn configs_for_interval(
     session: &Session,
     rate: Rate,
@@ -105,18 +105,17 @@ fn configs_for_interval(
     let mut timing = session.given_timing;
     timing.commit_interval = interval;
     let as_given = session.config().retimed(timing)?;
-    let mut configs = vec![as_given.in_directory(&name)];
-    if timing.group_commit.is_some() {
-        return Ok(configs);
+    let spec = &as_given.info.spec;
+    if timing.group_commit.is_some() || spec.topic.producers == spec.topic.tables {
+        return Ok(vec![as_given.in_directory(&name)]);
     }
 
-    let spec = &as_given.info.spec;
+    timing.group_commit = Some(spec.has_group_commit());
+    let mut configs = vec![session.config().retimed(timing)?.in_directory(&name)];
     timing.group_commit = Some(!spec.has_group_commit());
     if spec.has_group_commit() {
-        if spec.topic.producers > spec.topic.tables {
-            let ungrouped = session.config().retimed(timing)?;
-            configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
-        }
+        let ungrouped = session.config().retimed(timing)?;
+        configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
     } else if Deployment::new(&as_given.info).suits_group_commit(rate) {
         let grouped = session.config().retimed(timing)?;
         configs.push(grouped.in_directory(&format!("{name}-group")));
@@ -171,11 +170,11 @@ impl Candidate {
         max_duration: Seconds,
     ) -> Result<(), Failure> {
         let trial = &self.config.info.spec;
-        let mut timing = GivenTiming {
-            commit_interval: trial.commit_interval(),
-            group_commit: Some(trial.has_group_commit()),
-            ..session.given_timing
-        };
+        let mut timing = session.given_timing;
+        if let Some(interval) = trial.commit_interval() {
+            timing.commit_interval = interval;
+        }
+        timing.group_commit = trial.group_commit().as_option();
         timing.limit_duration(max_duration);
         let mut longer = self.config.retimed(timing)?;
         longer.info.spec.timing.until_decided = true;

@@ -113,11 +113,11 @@ impl Process {
         watch_pauses();
         let records = settings.records.as_deref();
         if !self.quiet
-            && let Some(warning) = settings
-                .spec
-                .topic
+            && let Some(table) = settings.spec.table()
+            && let topic = &settings.spec.topic
+            && let Some(warning) = topic
                 .message
-                .repetition_warning(settings.spec.format_args(), records)
+                .repetition_warning(table.format_args(topic), records)
         {
             eprint_warning(&warning);
         }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::measure::Percentiles;
 use crate::base::units::{count, parse_bytes};
-use s3mq_queue::command::ConsumerOptions;
+use s3mq_queue::ConsumerBuilder;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PercentileArgs {
@@ -45,7 +45,7 @@ pub(crate) struct FlowArgs {
     #[arg(
         long,
         value_name = "COUNT",
-        default_value_t = ConsumerOptions::default().max_inflight_messages as u64,
+        default_value_t = ConsumerBuilder::DEFAULT_MAX_INFLIGHT_MESSAGES as u64,
         value_parser = count::<u64>(1..)
     )]
     pub(crate) max_inflight_messages: u64,

@@ -275,7 +275,8 @@ mod tests {
         ] {
             let spec = info_of(flags).spec;
             let message = &spec.topic.message;
-            let warning = message.repetition_warning(spec.format_args(), None);
+            let format = spec.table().unwrap().format_args(&spec.topic);
+            let warning = message.repetition_warning(format, None);
             assert_eq!(warning.is_some(), is_warned, "{flags}");
         }
     }

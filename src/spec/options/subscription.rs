@@ -14,7 +14,6 @@ use crate::base::units::{
     Seconds, count, parse_bytes, parse_ms, parse_number, parse_seconds_or_none,
 };
 use crate::spec::setting::{Setting, SettingArg};
-use s3mq_queue::command::SubscriptionOptions;
 use s3mq_queue::{SubscriptionName, SubscriptionType};
 
 /// The timing that a consumer group has on Kafka by default: `session.timeout.ms` and
@@ -46,7 +45,8 @@ pub(crate) struct SubscriptionArgs {
     #[arg(long, setting = Setting::Receivers, value_parser = count::<u16>(1..=1000))]
     receivers: u16,
 
-    /// Capacity of each handler's queue, in messages. It is refilled when half empty
+    /// Most messages that a handler has or that wait for it. They wait only with key_shared, where
+    /// each key has its handler
     #[arg(long, setting = Setting::ReceiverQueueSize, value_parser = count::<u32>(1..))]
     receiver_queue_size: u32,
 
@@ -157,31 +157,52 @@ fn parse_share(text: &str) -> Result<f64, String> {
     }
 }
 
-/// What a consumer of a subscription needs.
+/// What a consumer of a subscription needs. [`SubscriptionArgs`] describes the fields.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscribed {
     pub name: SubscriptionName,
-    /// How the subscription is consumed.
-    pub options: SubscriptionOptions,
-    /// How many handlers there are.
+    pub subscription_type: SubscriptionType,
+    pub lease: Duration,
+    pub ack_interval: Duration,
+    pub nack_delay: Duration,
+    pub ack_timeout: Option<Duration>,
+    pub max_redeliveries: Option<u32>,
+    pub max_ack_holes: usize,
+    pub max_entries: usize,
+    pub max_read_bytes: usize,
     pub receivers: usize,
-    /// The capacity of each handler's queue, in messages.
     pub receiver_queue_size: usize,
-    /// How long a handler works on a message.
     pub work_time: WorkTime,
-    /// The fraction of messages that a handler rejects (nacks).
     pub nack_rate: f64,
+}
+
+impl Subscribed {
+    /// A subscription of the same name, with the default options.
+    pub(crate) fn with_defaults(&self) -> Self {
+        super::defaults::<SubscriptionArgs>().named(&self.name)
+    }
+
+    /// The PUTs, GETs and LISTs a second with which this many consumers keep their state.
+    pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
+        self.subscription_type
+            .requests_a_second(consumers, self.lease, self.ack_interval)
+    }
 }
 
 impl SubscriptionArgs {
     /// The settings for a consumer of each subscription.
     pub(crate) fn each(&self) -> Vec<Subscribed> {
+        self.names.iter().map(|name| self.named(name)).collect()
+    }
+
+    fn named(&self, name: &SubscriptionName) -> Subscribed {
         let ack_timeout = if self.ack_timeout_seconds > 0.0 {
             Some(Duration::from_secs_f64(self.ack_timeout_seconds))
         } else {
             None
         };
-        let options = SubscriptionOptions {
+        Subscribed {
+            name: name.clone(),
             subscription_type: self.subscription_type,
             lease: self.lease_seconds.as_duration(),
             ack_interval: Duration::from_millis(self.ack_interval_ms),
@@ -191,17 +212,11 @@ impl SubscriptionArgs {
             max_ack_holes: self.max_ack_holes as usize,
             max_entries: self.max_entries as usize,
             max_read_bytes: self.max_read_bytes as usize,
-            ..SubscriptionOptions::default()
-        };
-        let subscribed = |name: &SubscriptionName| Subscribed {
-            name: name.clone(),
-            options: options.clone(),
             receivers: usize::from(self.receivers),
             receiver_queue_size: self.receiver_queue_size as usize,
             work_time: self.work_time_us,
             nack_rate: self.nack_rate,
-        };
-        self.names.iter().map(subscribed).collect()
+        }
     }
 
     /// The names of all subscriptions.

@@ -26,7 +26,6 @@ use crate::base::units::{Seconds, count, parse_ms};
 use crate::console::metrics::MetricsArgs;
 use crate::console::terminal::eprint_warning;
 use crate::spec::setting::{Setting, SettingArg};
-use crate::transport::delta::resolve_start;
 use s3mq_queue::command::Problem;
 use s3mq_queue::{
     Error, ErrorKind, MessageBatch, Queue, QueueConsumer, QueueSubscription, StartAt,
@@ -146,16 +145,6 @@ pub(crate) async fn receive(
     let queue = queue.bound_to_one_table();
     let printer = options.printer().map_err(cannot_write)?;
     let is_within_message = printer.is_within_message();
-
-    let resolving = resolve_start(start, &queue, options.subscription.as_ref());
-    let Some(resolved) = stop.run_until_cancelled(resolving).await else {
-        return Ok(Exit::Interrupted);
-    };
-    let start = if start == StartAt::Snapshot {
-        start
-    } else {
-        resolved?.into()
-    };
 
     let remaining = options.count.map_or(usize::MAX, |count| count as usize);
     options.metrics.serve(&queue).map_err(Failure::usage_from)?;
@@ -543,7 +532,7 @@ impl Receiver<'_> {
 /// waker of its own, and must come after that call in a biased `select!`.
 fn cursor_passed(control: &SubscriptionControl, tip: Option<u64>) -> impl Future<Output = ()> {
     poll_fn(move |_| {
-        if tip.is_some_and(|tip| control.has_passed(tip)) {
+        if tip.is_some_and(|tip| control.first_open_version() > tip) {
             Poll::Ready(())
         } else {
             Poll::Pending

@@ -5,21 +5,24 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::console::metrics;
-use s3mq_queue::ErrorKind;
-use s3mq_queue::command::Monitor;
+use s3mq_queue::{ErrorKind, Queue};
 
 /// How often a subscription's backlog is counted.
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts a task that keeps the metric of a subscription's backlog up to date. Dropping the
 /// returned `JoinSet` stops the task.
-pub(super) fn watch(monitor: Monitor) -> JoinSet<()> {
+pub(super) fn watch(queue: Queue, subscription: String) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    tasks.spawn(keep_metric_updated(monitor));
+    tasks.spawn(keep_metric_updated(queue, subscription));
     tasks
 }
 
-async fn keep_metric_updated(mut monitor: Monitor) {
+async fn keep_metric_updated(queue: Queue, subscription: String) {
+    // Opening the subscription reports a wrong name.
+    let Ok(mut monitor) = queue.monitor(&subscription) else {
+        return;
+    };
     loop {
         let pause = match monitor.backlog().await {
             Ok(backlog) => {

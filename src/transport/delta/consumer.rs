@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::spec::client::Client;
-use s3mq_queue::command::{ConsumerOptions, DeltalakeConsumer, Received};
-use s3mq_queue::{Error, Queue, QueueConsumer};
+use s3mq_queue::command::{DeltalakeConsumer, Received};
+use s3mq_queue::{ConsumerBuilder, Error, QueueConsumer};
 
 pub(super) enum Consumer {
     S3mq(Box<QueueConsumer>),
@@ -13,14 +13,10 @@ pub(super) enum Consumer {
 }
 
 impl Consumer {
-    pub(super) async fn open(
-        queue: &Queue,
-        client: Client,
-        options: ConsumerOptions,
-    ) -> Result<Self, Error> {
+    pub(super) async fn open(client: Client, builder: ConsumerBuilder) -> Result<Self, Error> {
         Ok(match client {
-            Client::S3mq => Self::S3mq(Box::new(queue.consumer_with(options).await?)),
-            Client::Deltalake => Self::Deltalake(DeltalakeConsumer::open(queue, options).await?),
+            Client::S3mq => Self::S3mq(Box::new(builder.open().await?)),
+            Client::Deltalake => Self::Deltalake(DeltalakeConsumer::open(builder).await?),
         })
     }
 

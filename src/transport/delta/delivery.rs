@@ -6,27 +6,28 @@ use std::iter::repeat;
 
 use crate::spec::workload::due_us;
 use crate::transport::{Delivery, Head, Lost, StreamRange};
-use s3mq_queue::Position;
-use s3mq_queue::command::{BatchPart, LostFile, Messages, ReceivedBatch};
+use s3mq_queue::command::LostFile;
+use s3mq_queue::{MessageBatch, Position};
 
 /// Rows of one data file.
-pub(crate) enum Rows {
-    OfTable(Box<ReceivedBatch>),
-    OfSubscription(Messages),
+pub(crate) struct Rows {
+    pub(super) batch: MessageBatch,
+    /// Only a subscription's deliveries go into the journal.
+    is_of_subscription: bool,
 }
 
 impl Rows {
-    fn part(&self) -> BatchPart<'_> {
-        match self {
-            Self::OfTable(batch) => batch.part(0..batch.len()),
-            Self::OfSubscription(messages) => messages.part(),
+    pub(super) fn of_table(batch: MessageBatch) -> Self {
+        Self {
+            batch,
+            is_of_subscription: false,
         }
     }
 
-    fn is_redelivery(&self) -> bool {
-        match self {
-            Self::OfTable(_) => false,
-            Self::OfSubscription(messages) => messages.redeliveries > 0,
+    pub(super) fn of_subscription(batch: MessageBatch) -> Self {
+        Self {
+            batch,
+            is_of_subscription: true,
         }
     }
 
@@ -38,19 +39,14 @@ impl Rows {
     /// Infers the sequence numbers of typed rows, which have no sequence column. The log records
     /// the number of the file's first row, and the other rows follow consecutively.
     fn numbers_by_log(&self) -> Option<Vec<i64>> {
-        let BatchPart { batch, messages } = self.part();
-        let first = batch.origin?.first_seq;
+        let file = self.batch.part().batch;
+        let first = file.origin?.first_seq;
         if self.has_bytes() {
             return None;
         }
-        let number = |row: u64| first.saturating_add(row) as i64;
-        Some(match self {
-            Self::OfTable(_) => messages.map(|row| number(row as u64)).collect(),
-            Self::OfSubscription(messages) => messages
-                .positions()
-                .map(|position| number(position.message - batch.position.message))
-                .collect(),
-        })
+        let rows = self.batch.positions();
+        let rows = rows.map(|position| position.message - file.position.message);
+        Some(rows.map(|row| first.saturating_add(row) as i64).collect())
     }
 }
 
@@ -59,24 +55,25 @@ impl Delivery for Rows {
         Some(",version,file,message,redeliveries,generation");
 
     fn head(&self) -> Head<'_> {
-        let BatchPart { batch, messages } = self.part();
+        let part = self.batch.part();
+        let batch = part.batch;
         Head {
             position: batch.version,
-            indexes: messages,
+            indexes: part.messages,
             stream: batch.origin.map(|origin| origin.by),
             stamps: batch.stamps.as_ref(),
-            is_redelivery: self.is_redelivery(),
+            is_redelivery: self.batch.redeliveries() > 0,
             retractions: batch.retractions,
             nulls: batch.nulls,
         }
     }
 
     fn messages(&self) -> impl Iterator<Item = &[u8]> {
-        self.part().messages()
+        self.batch.part().messages()
     }
 
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
-        let part = self.part();
+        let part = self.batch.part();
         let column = part.due_us();
         if column.is_none() && self.has_bytes() {
             return None;
@@ -87,7 +84,8 @@ impl Delivery for Rows {
     }
 
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {
-        self.part()
+        self.batch
+            .part()
             .sequences()
             .map(Cow::from)
             .chain(self.numbers_by_log().map(Cow::from))
@@ -99,15 +97,15 @@ impl Delivery for Rows {
         received_us: i64,
         raw: &mut impl Write,
     ) -> io::Result<()> {
-        let Self::OfSubscription(messages) = self else {
+        if !self.is_of_subscription {
             return Ok(());
-        };
-        let redeliveries = messages.redeliveries;
-        let generation = messages.generation;
+        }
+        let redeliveries = self.batch.redeliveries();
+        let generation = self.batch.generation();
         let mut due_column = self.due_us();
         let mut payloads = self.messages();
 
-        for position in messages.positions() {
+        for position in self.batch.positions() {
             let due_us = match &mut due_column {
                 Some(column) => column.next().flatten(),
                 None => payloads.next().and_then(due_us),

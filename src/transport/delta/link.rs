@@ -7,6 +7,7 @@ use super::steady::{Steady, SteadyMeter};
 use crate::results::bandwidth::Transfers;
 use crate::results::cost::Load;
 use crate::results::cost::bill::{Loads, RoleLoads};
+use crate::spec::TableSpec;
 use crate::spec::role::Kind;
 use crate::transport::{Health, Traffic};
 use s3mq_queue::Queue;
@@ -28,7 +29,8 @@ pub(super) struct Link {
 
 impl Link {
     /// Starts counting requests. Call this when the role has become ready.
-    pub(super) fn begin(queue: &Queue, commit_interval: Duration) -> Self {
+    pub(super) fn begin(queue: &Queue, table: &TableSpec) -> Self {
+        let commit_interval = table.commit_interval.as_duration();
         Self {
             queue: queue.clone(),
             opening: queue.store().request_breakdown(),

@@ -1,10 +1,11 @@
 //! Delta Lake tables on an S3 store.
 
 mod backlog;
+mod builders;
 mod consumer;
 mod delivery;
 pub(crate) mod floor;
-mod handler;
+mod handlers;
 mod link;
 mod preload;
 mod queue_errors;
@@ -23,5 +24,5 @@ pub(crate) use preload::Preload;
 #[cfg(test)]
 pub(crate) use sender::TableSender;
 pub(crate) use store_errors::{connect_offering_creation, connect_store};
-pub(crate) use table::{Table, resolve_start};
+pub(crate) use table::{Table, table_of};
 pub(crate) use tables::{Tables, fault_counts};

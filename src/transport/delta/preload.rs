@@ -9,10 +9,11 @@ use tokio_util::sync::CancellationToken;
 use crate::base::exit::{Exit, Failure, interrupted};
 use crate::console::terminal::Progress;
 use crate::results::events::{Event, progress_ticks};
+use crate::spec::TableSpec;
 use crate::spec::role::Role;
 use s3mq_clock::{Anchor, monotonic_ns};
 use s3mq_queue::Queue;
-use s3mq_queue::command::{OptionalColumn, PreloadOptions, Writers};
+use s3mq_queue::command::{OptionalColumn, PreloadOptions};
 
 /// Returns the message for the next commit: the current time in Unix seconds. Returns `None` once
 /// `stop` is cancelled, which ends the preload.
@@ -26,12 +27,11 @@ fn next_message(anchor: &Anchor, stop: &CancellationToken) -> Option<Vec<u8>> {
 
 pub(crate) struct Preload {
     pub(crate) options: PreloadOptions,
-    pub(crate) writers: Writers,
 }
 
 impl Preload {
     /// Sets up a preload with the same columns and commit settings as the bench's producers.
-    pub(crate) fn new(role: &Role) -> Self {
+    pub(crate) fn new(role: &Role, table: &TableSpec) -> Self {
         let spec = &role.spec;
         let mut columns = Vec::new();
         if spec.has_keys() {
@@ -41,13 +41,11 @@ impl Preload {
         let producers =
             NonZeroU16::new(spec.topic.producers / spec.topic.tables).unwrap_or(NonZeroU16::MIN);
         Self {
-            writers: Writers {
+            options: PreloadOptions {
+                versions: table.preload_versions,
                 producers,
                 group_commit: spec.has_group_commit(),
-            },
-            options: PreloadOptions {
-                versions: spec.preload_versions(),
-                checkpoint_interval: spec.checkpoint_interval(),
+                checkpoint_interval: table.checkpoint_interval(),
                 columns,
                 append_to_existing: false,
                 anchor: role.anchor.clone(),
@@ -61,7 +59,7 @@ impl Preload {
         stop: CancellationToken,
         quiet: bool,
     ) -> Result<Exit, Failure> {
-        let Self { options, writers } = self;
+        let Self { options } = self;
         let mut progress = Progress::new("preload", Some(options.versions), "versions", quiet);
         let started_ns = monotonic_ns();
         let anchor = options.anchor.clone();
@@ -71,7 +69,6 @@ impl Preload {
         let mut tick = progress_ticks();
         let preloading = queue.preload(
             options,
-            writers,
             || next_message(&anchor, &stop),
             |versions| added.store(versions, Relaxed),
         );

@@ -12,17 +12,21 @@ use super::link::Link;
 use super::queue_errors::ReceiveError;
 use crate::base::measure::Follows;
 use crate::results::events::{Ended, ProducerEpoch};
+use crate::spec::TableSpec;
 use crate::spec::client::Client;
 use crate::spec::role::Kind;
+use crate::spec::settings::ConsumerSettings;
 use crate::transport::receiver::say_skipped;
 use crate::transport::{Closed, Delivery, Health, Received, Receiver};
-use s3mq_queue::command::{ConsumerOptions, EndedStreams, Start};
-use s3mq_queue::{Error, Queue};
+use s3mq_clock::Anchor;
+use s3mq_queue::command::Received as Item;
+use s3mq_queue::{ConsumerBuilder, Error, Queue, StartAt};
 
 pub(super) struct TableReceiver {
     state: State,
     client: Client,
-    options: ConsumerOptions,
+    builder: ConsumerBuilder,
+    anchor: Anchor,
     link: Link,
     follows: Follows,
     /// The streams that are left out.
@@ -44,16 +48,29 @@ struct Reopened {
 }
 
 impl TableReceiver {
+    /// `queue` must be bound to one table, so that reopening after a pause can't pick up another
+    /// table at the same path.
     pub(super) async fn open(
         queue: &Queue,
-        client: Client,
-        options: ConsumerOptions,
-        commit_interval: Duration,
+        table: &TableSpec,
+        mut builder: ConsumerBuilder,
+        settings: &ConsumerSettings,
     ) -> Result<Self, Error> {
-        // Pin the queue to this table, so that reopening after a pause can't pick up a different
-        // table at the same path.
-        let queue = &queue.bound_to_one_table();
-        let consumer = Consumer::open(queue, client, options.clone()).await?;
+        let mut skipped = BTreeSet::new();
+        let mut after_skipped = None;
+        if settings.skips_ended_streams {
+            let ended = queue.ended_streams().await?;
+            let counts = ended.ends.iter().map(|end| end.count);
+            say_skipped(ended.ends.len(), counts.fold(0, u64::saturating_add));
+            skipped.extend(ended.ends.iter().map(|end| end.by));
+            after_skipped = ended.next_version;
+        }
+        if let Some(version) = after_skipped {
+            builder = builder.start(StartAt::Version(version));
+        }
+
+        let client = table.client();
+        let consumer = Consumer::open(client, builder.clone()).await?;
         if let Some(missing) = consumer.missing_history() {
             tracing::warn!(
                 "versions {}-{} are no longer in the log; what they held is not delivered",
@@ -63,44 +80,24 @@ impl TableReceiver {
         }
 
         // Messages that expired before this consumer started don't count as lost.
-        let is_midway = options.start != Start::Earliest || consumer.first_version() > 0;
+        let is_at_beginning = settings.start == StartAt::Earliest && consumer.first_version() == 0;
+        // No other stream has begun before the skipped ones have ended.
+        let is_midway = !is_at_beginning && after_skipped.is_none();
         Ok(Self {
             follows: if is_midway {
                 Follows::FromTheFirst
             } else {
                 Follows::All
             },
-            skipped: BTreeSet::new(),
+            skipped,
             first_version: consumer.first_version(),
             cold_open: consumer.cold_open(),
             state: State::Open(consumer),
-            link: Link::begin(queue, commit_interval),
+            link: Link::begin(queue, table),
             client,
-            options,
+            builder,
+            anchor: settings.anchor.clone(),
         })
-    }
-
-    /// Like [`Self::open`] at the earliest version, but leaves out the streams that have `ended`.
-    pub(super) async fn open_after(
-        ended: EndedStreams,
-        queue: &Queue,
-        client: Client,
-        mut options: ConsumerOptions,
-        commit_interval: Duration,
-    ) -> Result<Self, Error> {
-        if let Some(version) = ended.next_version {
-            options.start = Start::Version(version);
-        }
-        let mut receiver = Self::open(queue, client, options, commit_interval).await?;
-        if ended.next_version.is_some() {
-            // No other stream has begun before that version.
-            receiver.follows = Follows::All;
-        }
-
-        let counts = ended.ends.iter().map(|end| end.count);
-        say_skipped(ended.ends.len(), counts.fold(0, u64::saturating_add));
-        receiver.skipped = ended.ends.iter().map(|end| end.by).collect();
-        Ok(receiver)
     }
 }
 
@@ -108,12 +105,12 @@ impl TableReceiver {
 async fn receive_except(
     skipped: &BTreeSet<ProducerEpoch>,
     consumer: &mut Consumer,
-) -> Result<Option<s3mq_queue::command::Received>, Error> {
+) -> Result<Option<Item>, Error> {
     while let Some(received) = consumer.receive().await? {
         let stream = match &received {
-            s3mq_queue::command::Received::Batch(batch) => batch.origin.map(|origin| origin.by),
-            s3mq_queue::command::Received::Lost(file) => file.origin.map(|origin| origin.by),
-            s3mq_queue::command::Received::End(end) => Some(end.by),
+            Item::Batch(batch) => batch.part().batch.origin.map(|origin| origin.by),
+            Item::Lost(file) => file.origin.map(|origin| origin.by),
+            Item::End(end) => Some(end.by),
         };
         if !stream.is_some_and(|stream| skipped.contains(&stream)) {
             return Ok(Some(received));
@@ -145,32 +142,25 @@ impl Receiver for TableReceiver {
             }
         };
         Ok(match receive_except(&self.skipped, consumer).await? {
-            Some(s3mq_queue::command::Received::Batch(batch)) => {
+            Some(Item::Batch(batch)) => {
                 self.link.sample();
-                Received::Batch(Rows::OfTable(Box::new(batch)))
+                Received::Batch(Rows::of_table(batch))
             }
-            Some(s3mq_queue::command::Received::End(end)) => Received::End(end),
-            Some(s3mq_queue::command::Received::Lost(file)) => Received::Lost(report_loss(&file)),
+            Some(Item::End(end)) => Received::End(end),
+            Some(Item::Lost(file)) => Received::Lost(report_loss(&file)),
             None => Received::Nothing,
         })
     }
 
     fn restart(&mut self, batch: Rows, pause: Duration) {
         let version = batch.head().position;
-        let mut options = self.options.clone();
-        options.start = Start::Version(version);
-        // `from_snapshot` applies only to the version at which the consumer first started. A
-        // snapshot of a later version would deliver earlier messages again.
-        if version != self.first_version {
-            options.from_snapshot = false;
-        }
-
-        let queue = self.link.queue.clone();
+        let builder = self.builder.clone().restart_at(version, self.first_version);
+        let anchor = self.anchor.clone();
         let client = self.client;
         self.state = State::Paused(Box::pin(async move {
             tokio::time::sleep(pause).await;
-            let pause_ended_us = options.anchor.now_us();
-            let consumer = Consumer::open(&queue, client, options).await;
+            let pause_ended_us = anchor.now_us();
+            let consumer = Consumer::open(client, builder).await;
             Reopened {
                 pause_ended_us,
                 consumer,

@@ -1,21 +1,18 @@
 //! Appends batches to a table.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
-
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::link::Link;
 use crate::results::events::{CheckpointCounts, Mark, MarkKind, Requests};
+use crate::spec::TableSpec;
 use crate::spec::client::Client;
 use crate::spec::role::Kind;
 use crate::transport::{Acknowledged, Health, Sender, Sent};
 use s3mq_queue::command::{
-    Batch, Checkpoint, CheckpointOutcome, DeltalakeProducer, Notice, PacedProducer, ProducerOptions,
+    Batch, Batcher, CheckpointOutcome, DeltalakeProducer, Notice, PacedProducer,
 };
-use s3mq_queue::{Error, Queue};
+use s3mq_queue::{Error, ProducerBuilder, Queue};
 
 pub(crate) struct TableSender {
     producer: Producer,
@@ -34,19 +31,14 @@ enum Producer {
 impl TableSender {
     pub(crate) async fn open(
         queue: &Queue,
-        client: Client,
-        mut settings: ProducerOptions,
-        commit_interval: Duration,
+        table: &TableSpec,
+        builder: ProducerBuilder,
     ) -> Result<Self, Error> {
         let (notice_sender, received) = mpsc::unbounded_channel();
-        settings.notices = Some(notice_sender);
-        let producer = match client {
-            Client::S3mq => {
-                Producer::S3mq(PacedProducer::open(queue, settings, commit_interval).await?)
-            }
-            Client::Deltalake => {
-                Producer::Deltalake(DeltalakeProducer::open(queue, settings).await?)
-            }
+        let builder = builder.notices(notice_sender);
+        let producer = match table.client() {
+            Client::S3mq => Producer::S3mq(builder.open_paced().await?),
+            Client::Deltalake => Producer::Deltalake(DeltalakeProducer::open(builder).await?),
         };
         let notices = Notices {
             received,
@@ -55,7 +47,7 @@ impl TableSender {
         };
         Ok(Self {
             producer,
-            link: Link::begin(queue, commit_interval),
+            link: Link::begin(queue, table),
             notices,
             background: JoinSet::new(),
         })
@@ -76,11 +68,10 @@ impl Sender for TableSender {
         }
     }
 
-    fn collision_flag(&self) -> Arc<AtomicBool> {
-        match &self.producer {
-            Producer::S3mq(producer) => producer.has_collided.clone(),
-            // Shifting the commit intervals after a lost race is a feature of our own client.
-            Producer::Deltalake(_) => Arc::default(),
+    fn attach(&self, batcher: &mut Batcher) {
+        // The library's producer takes no notice of others.
+        if let Producer::S3mq(producer) = &self.producer {
+            producer.attach(batcher);
         }
     }
 
@@ -151,33 +142,29 @@ impl Notices {
                     }
                 }
                 Notice::Checkpoint(checkpoint) => {
-                    self.count_checkpoint(&checkpoint);
-                    acknowledged.marks.push(timeline_mark(&checkpoint));
+                    self.count_checkpoint(checkpoint.outcome, &checkpoint.requests);
+                    let rows = &checkpoint.requests.rows;
+                    acknowledged.marks.push(Mark {
+                        kind: MarkKind::Checkpoint,
+                        version: checkpoint.version,
+                        started_us: checkpoint.started_us,
+                        seconds: checkpoint.seconds,
+                        bytes: rows.iter().map(|row| row.bytes_sent).sum(),
+                        outcome: checkpoint.outcome,
+                    });
                 }
             }
         }
         acknowledged
     }
 
-    fn count_checkpoint(&mut self, checkpoint: &Checkpoint) {
-        match checkpoint.outcome {
+    fn count_checkpoint(&mut self, outcome: CheckpointOutcome, requests: &Requests) {
+        match outcome {
             CheckpointOutcome::Made => self.checkpoints.made += 1,
             CheckpointOutcome::Failed => self.checkpoints.failed += 1,
             CheckpointOutcome::Skipped => self.checkpoints.skipped += 1,
             CheckpointOutcome::Abandoned => self.checkpoints.abandoned += 1,
         }
-        self.checkpoint_requests.add(&checkpoint.requests);
-    }
-}
-
-fn timeline_mark(checkpoint: &Checkpoint) -> Mark {
-    let requests = &checkpoint.requests;
-    Mark {
-        kind: MarkKind::Checkpoint,
-        version: checkpoint.version,
-        started_us: checkpoint.started_us,
-        seconds: checkpoint.seconds,
-        bytes: requests.rows.iter().map(|row| row.bytes_sent).sum(),
-        outcome: checkpoint.outcome,
+        self.checkpoint_requests.add(requests);
     }
 }

@@ -1,30 +1,29 @@
-//! Receives the messages of a subscription through several [`Handler`]s. The consumer counts each
+//! Receives the messages of a subscription through its [`Handlers`]. The consumer counts each
 //! delivery before its handler works on it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::delivery::{Rows, report_loss};
-use super::handler::{Handler, ReadyHandler};
+use super::handlers::Handlers;
 use super::link::Link;
 use super::queue_errors::ReceiveError;
 use super::test_messages::are_test_messages;
 use crate::base::measure::Follows;
-use crate::base::units::Seconds;
 use crate::results::events::{Ended, Event, SubscriptionSummary, progress_ticks};
+use crate::spec::TableSpec;
 use crate::spec::options::Subscribed;
 use crate::spec::role::Kind;
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
-use s3mq_queue::command::{Delivery, Dispatch, Messages, OpenSubscription, SubscriptionHandle};
-use s3mq_queue::{Error, ErrorKind, Queue};
+use s3mq_queue::command::Received as Item;
+use s3mq_queue::{
+    Error, ErrorKind, Queue, QueueSubscription, SubscriptionBuilder, SubscriptionControl,
+    WaitReason,
+};
 
 /// How long an interrupted consumer waits for its subscription to finish opening, so that it can
 /// release the lease.
@@ -51,44 +50,32 @@ pub(super) struct Subscriber {
 
 /// An open subscription and its handlers.
 struct Active {
-    handle: Arc<SubscriptionHandle>,
-    dispatcher: Dispatch,
+    subscription: QueueSubscription,
+    control: SubscriptionControl,
+    handlers: Handlers,
     has_members: bool,
     first_version: u64,
     /// The latest version that was known to have messages at the latest tick.
     last_version_with_data: u64,
     /// Whether the subscription had work at the latest tick, even if this member had none.
     is_subscription_busy: bool,
-    /// The handlers that are working, or waiting for a delivery.
-    handlers: FuturesUnordered<BoxFuture<'static, ReadyHandler>>,
-    /// The handler that received the latest delivery. It is parked here while the consumer measures
-    /// those messages.
-    current: Option<Handler>,
-    /// How many more messages each handler's inbox could accept, as of its latest delivery.
-    permits: Vec<u64>,
-    /// Cancelled to make the handlers stop receiving messages.
-    ending: CancellationToken,
 }
 
 impl Subscriber {
     pub(super) async fn open(
         queue: &Queue,
+        table: &TableSpec,
+        builder: SubscriptionBuilder,
         subscribed: &Subscribed,
-        commit_interval: Duration,
         stop: &CancellationToken,
         mut report: impl FnMut(Event),
     ) -> Result<Self, Error> {
-        let mut link = Link::begin(queue, commit_interval);
-        let lease = subscribed.options.lease;
+        let mut link = Link::begin(queue, table);
+        let lease = subscribed.lease;
         let found_held = Notify::new();
         let mut is_standby = false;
 
-        let opening = queue.subscription_or_standby(
-            subscribed.name.clone(),
-            subscribed.options.clone(),
-            || found_held.notify_one(),
-        );
-        let mut opening = std::pin::pin!(opening);
+        let mut opening = Box::pin(builder.open_or_stand_by(|| found_held.notify_one()));
         let mut tick = progress_ticks();
         let subscription = loop {
             tokio::select! {
@@ -125,7 +112,7 @@ impl Subscriber {
 
         if !is_standby {
             report(Event::Ready);
-            link = Link::begin(queue, commit_interval);
+            link = Link::begin(queue, table);
         }
         Ok(Self {
             link,
@@ -138,82 +125,52 @@ impl Subscriber {
 }
 
 impl Active {
-    fn new(subscription: OpenSubscription, subscribed: &Subscribed) -> Self {
-        let handle = subscription.handle();
-        let first_version = handle.mark_delete_position().version;
-        let (dispatcher, inboxes) =
-            subscription.dispatch(subscribed.receivers, subscribed.receiver_queue_size);
-        let permits = vec![0; inboxes.len()];
-        let ending = CancellationToken::new();
-
-        let handlers = FuturesUnordered::new();
-        for (number, inbox) in inboxes.into_iter().enumerate() {
-            let handler = Handler::new(number, inbox, subscribed, &ending);
-            let previous_messages = None;
-            handlers.push(handler.process_and_receive(previous_messages).boxed());
-        }
-
-        let has_members = subscribed.options.subscription_type.has_members();
+    fn new(subscription: QueueSubscription, subscribed: &Subscribed) -> Self {
+        let control = subscription.control();
         Self {
-            handle,
-            dispatcher,
-            has_members,
-            first_version,
+            subscription,
+            handlers: Handlers::new(subscribed),
+            has_members: subscribed.subscription_type.has_members(),
+            first_version: control.first_open_version(),
             last_version_with_data: 0,
             is_subscription_busy: false,
-            handlers,
-            current: None,
-            permits,
-            ending,
+            control,
         }
-    }
-
-    /// Resumes the handler in `self.current`, which processes `messages` and then waits for its
-    /// next delivery.
-    fn resume(&mut self, messages: Option<Messages>) {
-        if let Some(handler) = self.current.take() {
-            self.permits[handler.number] = handler.inbox.permits() as u64;
-            self.handlers
-                .push(handler.process_and_receive(messages).boxed());
-        }
-    }
-
-    /// Fails unless these are test messages, and then undoes their delivery.
-    fn refuse_real_messages(&mut self, messages: &Messages) -> Result<(), ReceiveError> {
-        let rows = Rows::OfSubscription(messages.clone());
-        if are_test_messages(&rows) {
-            return Ok(());
-        }
-        if let Some(handler) = &self.current {
-            handler.inbox.take_back(messages);
-        }
-        let version = messages.part().batch.version;
-        Err(ReceiveError::RealMessage { version })
     }
 
     /// Notes whether the subscription has work. It has while new messages are committed. Once
     /// this member has finished its part of the streams, it waits for the others like a standby.
     fn note_work(&mut self, until: Until) {
-        let version = self.dispatcher.last_version_with_data();
+        let version = self.control.last_version_with_data();
         let has_new_messages = version > self.last_version_with_data;
         self.last_version_with_data = version;
 
         let have_streams_ended = match until {
-            Until::Producers(count) => self.handle.ended_streams() >= count as u64,
+            Until::Producers(count) => self.control.ended_streams() >= count as u64,
             Until::Messages(_) => false,
         };
-        let has_finished = have_streams_ended && self.handle.activity().unacknowledged == 0;
+        let has_finished = have_streams_ended && self.control.activity().unacknowledged == 0;
         self.is_subscription_busy = has_new_messages || has_finished;
     }
 
     fn summary(&self) -> SubscriptionSummary {
+        let mut activity = self.control.activity();
+        // The subscription sees only that the program was busy.
+        let waited = &mut activity.waited_seconds;
+        if !self.handlers.waited_for_keys.is_zero()
+            && let Some(busy) = waited.get_mut(&WaitReason::Permits)
+        {
+            let for_keys = busy.min(self.handlers.waited_for_keys.as_secs_f64());
+            *busy -= for_keys;
+            *waited.entry(WaitReason::Keys).or_default() += for_keys;
+        }
         SubscriptionSummary {
-            activity: self.handle.activity(),
-            permits: self.permits.clone(),
+            activity,
+            permits: self.handlers.permits(),
         }
     }
 
-    /// The figures to report if the subscription can't be closed cleanly.
+    /// The figures to report at the end.
     fn figures_so_far(&self) -> Closed {
         Closed {
             first_position: self.first_version,
@@ -243,46 +200,19 @@ impl Active {
     }
 
     async fn close(mut self, ended: Ended) -> Result<Closed, Error> {
-        // Let the handlers finish their current messages, which would otherwise be redelivered.
-        self.ending.cancel();
-        let grace = if ended == Ended::Interrupted {
-            HANDLER_GRACE
+        if ended == Ended::Interrupted {
+            let _ = timeout(HANDLER_GRACE, self.handlers.finish_work()).await;
         } else {
-            Seconds::MAX.as_duration()
-        };
-        let deadline = Instant::now() + grace;
-        let mut inboxes = Vec::new();
-        while let Ok(Some(ready)) = timeout_at(deadline, self.handlers.next()).await {
-            let handler = ready.handler;
-            inboxes.push(handler.inbox);
+            self.handlers.finish_work().await;
         }
-        let subscription = self.dispatcher.end().await?;
+        self.handlers.empty_queues();
 
-        let mut ends = Vec::new();
-        if ended == Ended::EndOfStream {
-            // Every message is acknowledged, so only end-of-stream markers can be left in the
-            // inboxes.
-            for inbox in &mut inboxes {
-                while let Some(Ok(Delivery::End(end))) = inbox.receive(1).now_or_never() {
-                    ends.push(end);
-                }
-            }
-        }
-
-        let summary = SubscriptionSummary {
-            activity: self.handle.activity(),
-            permits: self.permits,
-        };
+        let figures = self.figures_so_far();
         match ended {
-            Ended::EndOfStream => subscription.finish().await?,
-            _ => subscription.close().await?,
+            Ended::EndOfStream => self.subscription.finish().await?,
+            _ => self.subscription.close().await?,
         }
-        Ok(Closed {
-            ends,
-            first_position: self.first_version,
-            subscription: Some(summary),
-            ..Closed::default()
-        })
+        Ok(figures)
     }
 }
 
@@ -303,47 +233,33 @@ impl transport::Receiver for Subscriber {
         let Some(active) = &mut self.active else {
             return std::future::pending().await;
         };
-        let Some(ReadyHandler {
-            handler,
-            delivery: Some(delivery),
-        }) = active.handlers.next().await
-        else {
-            return std::future::pending().await;
+        let batch = match active.handlers.next(&mut active.subscription).await {
+            Ok(Item::Batch(batch)) => batch,
+            Ok(Item::End(end)) => return Ok(Received::End(end)),
+            Ok(Item::Lost(file)) => return Ok(Received::Lost(report_loss(&file))),
+            Err(error) if error.kind() == ErrorKind::Lost => {
+                tracing::error!("{error}; what they held isn't known");
+                return Ok(Received::Nothing);
+            }
+            Err(error) => return Err(error.into()),
         };
-        active.current = Some(handler);
 
-        let received = match delivery? {
-            Delivery::Messages(messages) => {
-                // A bench has checked its table, and saves the time of checking each message.
-                if !self.link.queue.is_for_test_messages() {
-                    active.refuse_real_messages(&messages)?;
-                }
-                if !active.has_members {
-                    self.link.sample();
-                }
-                return Ok(Received::Batch(Rows::OfSubscription(messages)));
-            }
-            Delivery::End(end) => Received::End(end),
-            Delivery::Lost(file) => Received::Lost(report_loss(&file)),
-            Delivery::Removed(versions) => {
-                let first = versions.start();
-                let last = versions.end();
-                tracing::error!(
-                    "versions {first}-{last} were removed from the table before they were \
-                     acknowledged; what they held isn't known"
-                );
-                Received::Nothing
-            }
-        };
-        active.resume(None);
-        Ok(received)
+        let rows = Rows::of_subscription(batch);
+        // A bench has checked its table, and saves the time of checking each message.
+        if !self.link.queue.is_for_test_messages() && !are_test_messages(&rows) {
+            let version = rows.batch.position().version;
+            rows.batch.into_receipt().take_back();
+            return Err(ReceiveError::RealMessage { version });
+        }
+        if !active.has_members {
+            self.link.sample();
+        }
+        Ok(Received::Batch(rows))
     }
 
-    fn acknowledge(&mut self, batch: Rows) {
-        if let Some(active) = &mut self.active
-            && let Rows::OfSubscription(messages) = batch
-        {
-            active.resume(Some(messages));
+    fn acknowledge(&mut self, rows: Rows) {
+        if let Some(active) = &mut self.active {
+            active.handlers.work_on(rows.batch);
         }
     }
 
@@ -354,7 +270,7 @@ impl transport::Receiver for Subscriber {
     fn waits_for_others(&self) -> bool {
         self.active
             .as_ref()
-            .is_some_and(|active| active.handle.is_standby() || active.is_subscription_busy)
+            .is_some_and(|active| active.control.is_standby() || active.is_subscription_busy)
     }
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
@@ -364,7 +280,7 @@ impl transport::Receiver for Subscriber {
         // A member of a shared subscription reads every commit, but receives only some of the
         // batches. Sampling its requests per batch would give too few samples, so sample once a
         // second.
-        if active.has_members && seen.is_tick && active.handle.ended_streams() == 0 {
+        if active.has_members && seen.is_tick && active.control.ended_streams() == 0 {
             self.link.sample();
         }
         if active.has_members && seen.is_tick {
@@ -372,9 +288,9 @@ impl transport::Receiver for Subscriber {
         }
 
         match until {
-            Until::Messages(count) => Ok(active.handle.acknowledged_messages() >= count),
+            Until::Messages(count) => Ok(active.control.acknowledged_messages() >= count),
             Until::Producers(count) => {
-                if active.handle.ended_streams() < count as u64 {
+                if active.control.ended_streams() < count as u64 {
                     return Ok(false);
                 }
                 // Other members may still be processing the last messages. Checking that costs
@@ -382,31 +298,25 @@ impl transport::Receiver for Subscriber {
                 if active.has_members && !seen.is_tick {
                     return Ok(false);
                 }
-                Ok(active.dispatcher.has_drained().await?)
+                Ok(active.control.has_drained().await?)
             }
         }
     }
 
-    async fn fail(&mut self, mut error: ReceiveError) -> ReceiveError {
+    async fn fail(&mut self, error: ReceiveError) -> ReceiveError {
         let Some(active) = self.active.take() else {
             return error;
         };
-        if matches!(error, ReceiveError::RealMessage { .. }) {
-            // Without a clean close, the next consumer would suspect the messages of a crash.
-            if let Err(cause) = active.close_in_time(Ended::Interrupted, &self.stop).await {
-                tracing::warn!("the subscription could not be closed: {cause}");
-            }
+        if let ReceiveError::Queue(cause) = &error
+            && cause.kind() == ErrorKind::TakenOver
+        {
+            self.superseded = Some(active.figures_so_far());
             return error;
         }
-        let so_far = active.figures_so_far();
-        // The dispatcher's error replaces the handler's error, because it has more detail.
-        if let Err(cause) = active.dispatcher.end().await {
-            error = cause.into();
-        }
-        if let ReceiveError::Queue(error) = &error
-            && error.kind() == ErrorKind::TakenOver
-        {
-            self.superseded = Some(so_far);
+        // Closing saves the acknowledgements, and keeps the next consumer from suspecting the
+        // messages of a crash.
+        if let Err(cause) = active.close_in_time(Ended::Interrupted, &self.stop).await {
+            tracing::debug!("the subscription could not be closed: {cause}");
         }
         error
     }

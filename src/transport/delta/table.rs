@@ -8,16 +8,15 @@ use super::queue_errors::ReceiveError;
 use super::receiver::TableReceiver;
 use super::sender::TableSender;
 use super::subscriber::Subscriber;
-use super::{backlog, upkeep};
+use super::{backlog, builders, upkeep};
 use crate::base::exit::{Failure, interrupted};
-use crate::console::terminal::eprint_warning;
 use crate::results::events::Event;
-use crate::spec::options::FormatArgs;
 use crate::spec::settings::{ConsumerSettings, ProducerSettings};
+use crate::spec::{RunSpec, TableSpec};
 use crate::transport::{ReceiverOf, Report, Topic};
-use s3mq_queue::command::{self, MakeCheckpoint, OptionalColumn, Start};
+use s3mq_queue::Queue;
+use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::storage::{LakePath, Store};
-use s3mq_queue::{Queue, StartAt};
 
 pub(crate) struct Table {
     pub(crate) queue: Queue,
@@ -52,8 +51,7 @@ impl Table {
     pub(crate) fn watch_backlog(&self, settings: &ConsumerSettings) -> Option<JoinSet<()>> {
         let name = settings.subscription_name()?.to_string();
         let queue = self.role_queue(settings.spec.uses_notifications());
-        let monitor = queue.monitor(&name).ok()?;
-        Some(backlog::watch(monitor))
+        Some(backlog::watch(queue, name))
     }
 
     /// Returns the callback with which a producer runs each checkpoint in a child process.
@@ -72,55 +70,10 @@ impl Table {
     }
 }
 
-/// Translates the producer role's settings into the queue library's options.
-fn producer_options(settings: &ProducerSettings) -> command::ProducerOptions {
-    let spec = &settings.spec;
-    let mut options = command::ProducerOptions::default();
-    options.producer_id = settings.producer_id;
-    // The pattern names every option, so that the compiler asks what a new one sets.
-    let FormatArgs {
-        data_encoding,
-        data_compression,
-    } = spec.format_args();
-    options.data_format.encoding = data_encoding;
-    options.data_format.compression = data_compression;
-    options.checkpoint_interval = spec.checkpoint_interval();
-    options.makes_extra_checkpoints = spec.given_checkpoint_interval().is_none();
-    options.append_to_existing = settings.append_to_existing;
-    options.anchor = settings.anchor.clone();
-    if spec.has_keys() {
-        options.columns.push(OptionalColumn::Key);
-    }
-    if settings.records.is_some() {
-        options.columns.push(OptionalColumn::DueUs);
-    }
-    if let Some(rows) = spec.rows() {
-        options.schema = Some(rows.table.schema.clone());
-        options.key = rows.table.key.clone();
-    }
-    if settings.spec.has_group_commit() {
-        options.group_commit = Some(settings.spec.commit_interval().as_duration());
-    }
-    options
-}
-
-/// Translates the consumer role's settings into the queue library's options. `start` is
-/// `settings.start` after [`resolve_start`].
-fn consumer_options(settings: &ConsumerSettings, start: Start) -> command::ConsumerOptions {
-    let flow = &settings.flow;
-    let mut options = command::ConsumerOptions::for_any_table();
-    options.start = start;
-    options.from_snapshot = settings.start == StartAt::Snapshot;
-    options.poll = settings.spec.polling();
-    options.max_inflight_messages = flow.max_inflight_messages as usize;
-    if let Some(bytes) = flow.max_inflight_bytes {
-        options.max_inflight_bytes = bytes as usize;
-        options.widens = false;
-    }
-    options.skip_change_commits = flow.skip_change_commits;
-    options.ignore_removes = flow.ignore_removes;
-    options.anchor = settings.anchor.clone();
-    options
+/// The settings of a role that was given a table to work on.
+pub(crate) fn table_of(spec: &RunSpec) -> Result<&TableSpec, Failure> {
+    spec.table()
+        .ok_or_else(|| Failure::runtime("a role with the settings of Kafka was given a table"))
 }
 
 impl Topic for Table {
@@ -130,11 +83,11 @@ impl Topic for Table {
 
     async fn sender(&self, settings: &ProducerSettings) -> Result<TableSender, Failure> {
         let spec = &settings.spec;
-        let options = producer_options(settings).checkpoints_by(self.checkpoints());
+        let table = table_of(spec)?;
         let queue = self.role_queue(spec.uses_notifications());
-        let interval = settings.spec.commit_interval().as_duration();
-        let client = spec.client().unwrap_or_default();
-        let mut sender = TableSender::open(&queue, client, options, interval).await?;
+        let builder = builders::producer(&queue, table, settings);
+        let builder = builder.checkpoints_by(self.checkpoints());
+        let mut sender = TableSender::open(&queue, table, builder).await?;
         if settings.maintains_table
             && let Some(retention) = spec.retention()
         {
@@ -151,53 +104,22 @@ impl Topic for Table {
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
-        let start =
-            resolve_start(settings.start, &self.queue, settings.subscription_name()).await?;
-        let options = consumer_options(settings, start);
+        let table = table_of(&settings.spec)?;
         let queue = self.role_queue(settings.spec.uses_notifications());
-        let interval = settings.spec.commit_interval().as_duration();
-        if let Some(mut subscription) = settings.subscription.clone() {
-            subscription.options.consumer = options;
-            // A refused message holds its key back, as it does for users.
-            subscription.options.consumer.with_keys = subscription.nack_rate > 0.0;
-            let subscriber =
-                Subscriber::open(&queue, &subscription, interval, stop, report).await?;
-            return Ok(Box::new(subscriber));
+        let reading = builders::consumer(&queue, table, settings);
+        if let Some(subscribed) = &settings.subscription {
+            let builder = queue.subscription(&subscribed.name.to_string());
+            let builder = builders::subscription(builder.reading(reading), subscribed);
+            let opening = Subscriber::open(&queue, table, builder, subscribed, stop, report);
+            return Ok(Box::new(opening.await?));
         }
 
-        let client = settings.spec.client().unwrap_or_default();
-        let opened = if settings.skips_ended_streams {
-            let ended = stop.run_until_cancelled(queue.ended_streams()).await;
-            let ended = ended.ok_or_else(interrupted)?.map_err(ReceiveError::from)?;
-            TableReceiver::open_after(ended, &queue, client, options, interval).await
-        } else {
-            TableReceiver::open(&queue, client, options, interval).await
-        };
-        let receiver = opened.map_err(ReceiveError::from)?;
+        let opening = TableReceiver::open(&queue, table, reading, settings);
+        let opened = stop.run_until_cancelled(opening).await;
+        let receiver = opened
+            .ok_or_else(interrupted)?
+            .map_err(ReceiveError::from)?;
         report(Event::Ready);
         Ok(Box::new(receiver))
     }
-}
-
-/// Resolves `start` to a position in the log. `StartAt::Snapshot` resolves to `Latest`, so the
-/// caller must also set `from_snapshot`.
-///
-/// Warns if `start` is a time before the oldest log entry. There is no warning if `subscription`
-/// exists, because an existing subscription ignores `start`.
-pub(crate) async fn resolve_start(
-    start: StartAt,
-    queue: &Queue,
-    subscription: Option<&s3mq_queue::SubscriptionName>,
-) -> Result<Start, Failure> {
-    let resolved = queue.locate(start).await?;
-    if let Some(oldest) = resolved.before_oldest {
-        let exists = match subscription {
-            Some(name) => queue.subscriptions().await?.contains(&name.to_string()),
-            None => false,
-        };
-        if !exists {
-            eprint_warning(&oldest.to_string());
-        }
-    }
-    Ok(resolved.start)
 }

@@ -82,7 +82,7 @@ fn all_directories(spec: &RunSpec, rate: Rate) -> Vec<String> {
     if spec
         .subscribed()
         .iter()
-        .any(|one| one.options.max_redeliveries.is_some())
+        .any(|one| one.max_redeliveries.is_some())
     {
         let dead_letters: Vec<_> = directories
             .iter()

@@ -344,9 +344,8 @@ async fn a_table_that_is_compacted_and_vacuumed_while_read_is_delivered_once_or_
 ) {
     let lake = lake(store, "vacuumed");
     let first = send_each(&lake, 6).await;
-    let mut one_batch = options();
-    one_batch.max_inflight_messages = 10;
-    let mut slow = lake.consumer_with(one_batch).await.unwrap();
+    let one_batch = reading(&lake).max_inflight_messages(10);
+    let mut slow = one_batch.open().await.unwrap();
     // While this batch is held, no other file is fetched.
     let Received::Batch(held) = next(&mut slow).await.unwrap() else {
         panic!("a batch")

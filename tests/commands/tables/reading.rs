@@ -59,7 +59,7 @@ async fn a_column_that_was_added_later_is_null_in_older_files(store: &TestStore)
         put_file(store, &lake, "new.parquet", plain(&messages(3))).await;
         put(store, &entry(&lake, 3), &add("new.parquet", 3)).await;
 
-        let mut reader = lake.consumer_with(options()).await.unwrap();
+        let mut reader = reading(&lake).open().await.unwrap();
         assert_eq!(batch(&mut reader).await, (Vec::new(), 50));
         assert_eq!(batch(&mut reader).await, (messages(3), 0));
 
@@ -124,7 +124,7 @@ async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
         let lake = foreign(store, "elsewhere", &FIELDS).await;
         put(store, &entry(&lake, 1), &add(path, 7)).await;
 
-        let mut reader = lake.consumer_with(options()).await.unwrap();
+        let mut reader = reading(&lake).open().await.unwrap();
         let error = error_of(&mut reader).await;
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{path}: {error:?}");
         assert!(error.to_string().contains(path), "{error}");
@@ -171,7 +171,7 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
     ];
     put(store, &entry(&lake, 1), &adds.join("\n")).await;
 
-    let mut consumer = lake.consumer_with(options()).await.unwrap();
+    let mut consumer = reading(&lake).open().await.unwrap();
     let unknown = ": an unknown number of messages";
     for (rows, ending) in [(None, unknown), (None, unknown), (Some(7), ": 7 messages")] {
         let lost = lost(&mut consumer).await;

@@ -1,7 +1,7 @@
 //! The snippets of `docs/rows.md`. `scripts/trials/spark.py` runs those for Spark.
 
 use s3mq_queue::Queue;
-use s3mq_queue::command::{Received, Start};
+use s3mq_queue::command::Received;
 
 use crate::support::common::TestStore;
 use crate::support::common::python::run_python;
@@ -71,9 +71,8 @@ fn sorted(lines: &str) -> String {
 
 async fn python_appends_and_reads(store: &TestStore) {
     let (lake, sent) = queue(store).await;
-    let mut from_latest = options();
-    from_latest.start = Start::Latest;
-    let mut consumer = lake.consumer_with(from_latest).await.unwrap();
+    let from_latest = reading(&lake).start(s3mq_queue::StartAt::Latest);
+    let mut consumer = from_latest.open().await.unwrap();
     assert_eq!(
         sorted(&run_python(store, "", &snippet("Python", store, &lake))),
         sent + "hello\n"
@@ -81,7 +80,7 @@ async fn python_appends_and_reads(store: &TestStore) {
     let Received::Batch(batch) = next(&mut consumer).await.unwrap() else {
         panic!("a batch")
     };
-    assert_eq!(batch.messages().collect::<Vec<_>>(), [b"hello"]);
+    assert_eq!(batch.data().collect::<Vec<_>>(), [b"hello"]);
 }
 
 async fn duckdb_reads(store: &TestStore) {

@@ -22,9 +22,12 @@ pub enum Start {
     Version(u64),
 }
 
+/// The default of [`ConsumerOptions::max_inflight_messages`].
+pub(crate) const MAX_INFLIGHT_MESSAGES: usize = 2_000_000;
+
 /// How a table is read.
 #[derive(Clone, Debug)]
-pub struct ConsumerOptions {
+pub(crate) struct ConsumerOptions {
     /// Where to begin.
     pub start: Start,
     /// Whether to begin with the rows that the table has at `start`, instead of those that the
@@ -32,9 +35,9 @@ pub struct ConsumerOptions {
     pub from_snapshot: bool,
     /// The order of the snapshot's files, if a subscription resumes a snapshot that it has read in
     /// part.
-    pub(crate) resumed_order: Option<Order>,
+    pub resumed_order: Option<Order>,
     /// The version at which a subscription has begun, before this consumer resumes it.
-    pub(crate) owed_from: Option<u64>,
+    pub owed_from: Option<u64>,
     /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET
     /// for each version in the log.
     pub with_earlier_ends: bool,
@@ -54,8 +57,8 @@ pub struct ConsumerOptions {
     pub skip_change_commits: bool,
     /// Whether to read the messages' keys, which takes longer.
     pub with_keys: bool,
-    pub(crate) reading: Reading,
-    pub(crate) left_out: LeftOutWarning,
+    pub reading: Reading,
+    pub left_out: LeftOutWarning,
     /// The clock that timestamps the stages of each batch.
     pub anchor: Anchor,
 }
@@ -71,7 +74,7 @@ impl Default for ConsumerOptions {
             poll: Poll::Adaptive {
                 expected: Duration::from_secs(1),
             },
-            max_inflight_messages: 2_000_000,
+            max_inflight_messages: MAX_INFLIGHT_MESSAGES,
             max_inflight_bytes: 64 << 20,
             widens: true,
             ignore_removes: false,

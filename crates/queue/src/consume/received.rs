@@ -22,9 +22,9 @@ use crate::log::entry::{EndOfStream, Origin};
 
 /// An item that a consumer receives: messages, the end of a stream, or a report of a lost file.
 #[derive(Debug)]
-pub enum Received {
+pub enum Received<Batch = ReceivedBatch> {
     /// The messages of one data file, or of a part of a large one.
-    Batch(ReceivedBatch),
+    Batch(Batch),
     /// A producer epoch ended; nothing more comes from it.
     End(EndOfStream),
     /// A committed data file that can't be read, at least not to its end. Its messages that were

@@ -79,7 +79,7 @@ pub(crate) struct LogTail {
 
 /// How often a consumer checks a log that has long been idle. A short log takes one LIST, and a
 /// longer log takes GETs that cost as much as 1.5 LISTs.
-pub const IDLE_LIST_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const IDLE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The shortest pause between two checks of an idle log. The pause grows with the idle time.
 const MIN_CHECK_PAUSE: Duration = Duration::from_secs(5);

@@ -18,6 +18,8 @@ pub struct Batch {
     /// of a run's first message, and the time in Unix microseconds.
     pub(crate) handed_over: Vec<(u64, i64)>,
     pub(crate) sealed_us: Option<i64>,
+    /// Whether the batch was closed before the end of its interval.
+    pub(crate) is_early: bool,
 }
 
 /// The messages of a batch.
@@ -69,6 +71,7 @@ impl Batch {
             due_us: Vec::new(),
             handed_over: Vec::new(),
             sealed_us: None,
+            is_early: false,
         }
     }
 

@@ -11,6 +11,8 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::watch::Sender;
 use tokio::time::timeout;
 
+use super::Lease;
+
 /// How long an exiting process waits for its leases to be released. A lease that isn't released in
 /// time expires.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,7 +27,7 @@ struct Release {
 
 static RELEASES: Mutex<Vec<Release>> = Mutex::new(Vec::new());
 
-/// Runs `release` as a task that [`leases_released`] waits for.
+/// Runs `release` as a task that [`Lease::all_released`] waits for.
 pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static) {
     let Ok(runtime) = Handle::try_current() else {
         return;
@@ -44,17 +46,19 @@ pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static)
     });
 }
 
-/// Waits until the work that was cancelled on this runtime has released its leases, but for a
-/// second at most.
-pub async fn leases_released() {
-    let runtime = Handle::current().id();
-    let releases: Vec<_> = RELEASES
-        .lock()
-        .iter()
-        .filter(|release| release.runtime == runtime)
-        .cloned()
-        .collect();
-    join_all(releases.iter().map(|release| release.ended.closed())).await;
+impl Lease {
+    /// Waits until the work that was cancelled on this runtime has released its leases, but for a
+    /// second at most.
+    pub async fn all_released() {
+        let runtime = Handle::current().id();
+        let releases: Vec<_> = RELEASES
+            .lock()
+            .iter()
+            .filter(|release| release.runtime == runtime)
+            .cloned()
+            .collect();
+        join_all(releases.iter().map(|release| release.ended.closed())).await;
+    }
 }
 
 /// A drop guard that releases the lease of `held` in a background task.

@@ -39,7 +39,6 @@ use crate::error::{CoreError, NoRecord};
 use crate::storage::{Hedge, Store, StoreError};
 
 pub(super) use cancelled::ReleaseGuard;
-pub use cancelled::leases_released;
 pub use held::Lease;
 pub(super) use take::Taken;
 pub(super) use watch::Watch;

@@ -10,14 +10,14 @@ use crate::storage::{RangeBuffer, RequestFailed};
 
 /// The size of a range that messages wait for. Each range is billed as a GET, and smaller ones gain
 /// little more.
-pub const RANGE_BYTES: u64 = 4 << 20;
+pub(crate) const RANGE_BYTES: u64 = 4 << 20;
 /// The size of a range in a backlog. It is larger, because a backlog fetches many files at once
 /// anyway. With twice the connections, their buffers would take a consumer beyond 512 MiB.
 pub(super) const BACKLOG_RANGE_BYTES: u64 = 8 << 20;
 const AT_ONCE: usize = 8;
 
 /// How many GETs fetch a file of this size.
-pub fn ranges_of(size: u64, range_bytes: u64) -> u64 {
+pub(crate) fn ranges_of(size: u64, range_bytes: u64) -> u64 {
     (size.saturating_add(range_bytes / 2) / range_bytes).max(1)
 }
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use s3mq_clock::monotonic_ns;
 
 use super::cadence::Cadence;
+use super::group_commit::membership::Membership;
 use crate::data::batch::Batch;
 
 /// The limit on the total size of the message keys in a batch. It is a separate limit because keys
@@ -23,7 +24,11 @@ pub struct Batcher {
     /// The commit intervals.
     pub cadence: Cadence,
     /// Set when a commit has lost its version to another producer.
-    pub has_collided: Arc<AtomicBool>,
+    pub(crate) has_collided: Arc<AtomicBool>,
+    /// `None` unless the producer chooses by itself whether to use group commit.
+    pub(crate) membership: Option<Arc<Membership>>,
+    /// Whether `cadence` is that of a group that the producer has joined by itself.
+    follows_group: bool,
     /// The size of the open batch's keys.
     pub(crate) key_bytes: usize,
     max_bytes: usize,
@@ -37,6 +42,8 @@ impl Batcher {
             batch,
             cadence,
             has_collided: Arc::default(),
+            membership: None,
+            follows_group: false,
             key_bytes: 0,
             max_bytes,
         }
@@ -66,13 +73,32 @@ impl Batcher {
         if now_ns < self.cadence.boundary_ns() {
             return false;
         }
-        self.cadence
-            .closes(now_ns, self.batch.is_empty(), is_held_up)
+        let is_empty = self.batch.is_empty();
+        if let Some(membership) = &self.membership
+            && is_held_up
+            && !is_empty
+        {
+            membership.batch_held_up();
+        }
+        self.cadence.closes(now_ns, is_empty, is_held_up)
+    }
+
+    /// Like [`close`](Self::close), for a batch that is full or flushed before its interval is over.
+    pub fn close_early(&mut self) -> Batch {
+        self.batch.is_early = true;
+        self.close()
     }
 
     /// Returns the open batch, and opens the next one. If a commit has lost its version to another
     /// producer, the intervals are shifted a little, so that the two stop colliding.
     pub fn close(&mut self) -> Batch {
+        if let Some(membership) = &self.membership {
+            membership.batch_closed(&self.batch);
+            if membership.is_member() != self.follows_group {
+                self.follows_group = !self.follows_group;
+                self.cadence = membership.new_cadence();
+            }
+        }
         if self.has_collided.swap(false, Relaxed) {
             self.cadence.postpone(monotonic_ns());
         }

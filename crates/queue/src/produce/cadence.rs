@@ -21,6 +21,9 @@ pub struct Cadence {
     start_ns: u64,
     interval_ns: u64,
     boundary_ns: u64,
+    /// Whether the intervals stay in place after a lost race, since they are agreed with other
+    /// producers.
+    pub is_fixed: bool,
 }
 
 impl Cadence {
@@ -43,15 +46,24 @@ impl Cadence {
             start_ns,
             interval_ns: interval_ns.max(1),
             boundary_ns: start_ns + interval_ns,
+            is_fixed: false,
         }
     }
 
-    /// How much of the current interval of a group commit has passed at `now_ns`. These intervals
-    /// begin at multiples of their length in Unix time, so all producers share them.
-    pub fn into_shared_interval_ns(anchor: &Anchor, now_ns: u64, interval_ns: u64) -> u64 {
+    /// The intervals of group commit, from the one that `now_ns` is in. They begin at multiples of
+    /// their length in Unix time, so all producers share them.
+    pub fn of_group(anchor: &Anchor, now_ns: u64, interval_ns: u64) -> Self {
         let interval_us = (interval_ns / 1_000).max(1) as i64;
-        let elapsed_us = anchor.at_us(now_ns).rem_euclid(interval_us);
-        elapsed_us as u64 * 1_000
+        let passed_us = anchor.at_us(now_ns).rem_euclid(interval_us) as u64;
+        Self {
+            is_fixed: true,
+            ..Self::new(now_ns.saturating_sub(passed_us * 1_000), interval_ns)
+        }
+    }
+
+    /// When the first interval began.
+    pub fn start_ns(&self) -> u64 {
+        self.start_ns
     }
 
     /// When to call [`Cadence::closes`] next.
@@ -72,7 +84,7 @@ impl Cadence {
     pub(crate) fn postpone(&mut self, now_ns: u64) {
         // Don't add a delay while an earlier one still applies. Full or flushed batches may lose
         // many races in one interval, and their delays would accumulate.
-        if self.boundary_ns > now_ns + self.interval_ns {
+        if self.is_fixed || self.boundary_ns > now_ns + self.interval_ns {
             return;
         }
         let delay_ns = (self.interval_ns as f64 * random::fraction() / 10.0) as u64;

@@ -14,16 +14,14 @@ use super::notice::Notice;
 use super::patience::CloseDeadline;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
-use crate::error::CoreError;
-use crate::log::lake::Lake;
 use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions};
-use crate::table::open::OpenedTable;
-use crate::table::open_to_append::{open_for_bytes, open_for_rows};
-use crate::table::ownership::IfForeign;
+
+/// The default of [`ProducerOptions::checkpoint_interval`].
+pub(crate) const CHECKPOINT_INTERVAL: u64 = 1000;
 
 /// The options of the pipeline that commits a producer's batches.
 #[derive(Clone, Debug)]
-pub struct ProducerOptions {
+pub(crate) struct ProducerOptions {
     /// The producer's id, which its rows carry.
     pub producer_id: i32,
     /// How data files are written.
@@ -32,8 +30,6 @@ pub struct ProducerOptions {
     pub columns: Vec<OptionalColumn>,
     /// The table's schema, if its messages are rows.
     pub schema: Option<Schema>,
-    /// The column with the keys of the rows.
-    pub key: Option<String>,
     /// How many batches may at first be encoding, uploading or waiting for their commit. The limit
     /// grows as long as that raises the throughput.
     pub max_inflight_batches: usize,
@@ -43,33 +39,19 @@ pub struct ProducerOptions {
     pub checkpoint_interval: u64,
     /// Whether a maintained table gets checkpoints between those of `checkpoint_interval`.
     pub makes_extra_checkpoints: bool,
-    pub(crate) checkpoint_hook: Option<CheckpointHook>,
+    pub checkpoint_hook: Option<CheckpointHook>,
     /// Turns group commit on, with the commit interval of the group.
     pub group_commit: Option<Duration>,
     /// Lets the producer join and leave group commit by itself, unless `group_commit` is set.
-    pub(crate) membership: Option<Arc<Membership>>,
+    pub membership: Option<Arc<Membership>>,
     /// Whether to write to a table that s3mq didn't create, or beside other programs' files.
     pub append_to_existing: bool,
     /// A channel that receives a notice of each commit and each checkpoint.
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
     /// Whether a [`EpochFence`](super::fence::EpochFence) and another epoch may follow a failure.
-    pub(crate) may_be_fenced: bool,
+    pub may_be_fenced: bool,
     /// How long closing waits for a checkpoint; `None` for two seconds.
-    pub(crate) patience: Option<CloseDeadline>,
-}
-
-impl ProducerOptions {
-    /// Opens the table for appending, and creates it if it doesn't exist.
-    pub(crate) fn open_table<'a>(
-        &'a self,
-        lake: &'a Lake,
-    ) -> BoxFuture<'a, Result<OpenedTable, CoreError>> {
-        let if_foreign = IfForeign::append_if(self.append_to_existing);
-        match &self.schema {
-            Some(schema) => open_for_rows(lake, schema, self.key.as_deref(), if_foreign),
-            None => open_for_bytes(lake, &self.columns, if_foreign),
-        }
-    }
+    pub patience: Option<CloseDeadline>,
 }
 
 impl Default for ProducerOptions {
@@ -79,10 +61,9 @@ impl Default for ProducerOptions {
             data_format: DataFormat::default(),
             columns: Vec::new(),
             schema: None,
-            key: None,
             max_inflight_batches: 4,
             anchor: Anchor::now().following_sleep(),
-            checkpoint_interval: 1000,
+            checkpoint_interval: CHECKPOINT_INTERVAL,
             makes_extra_checkpoints: true,
             checkpoint_hook: None,
             group_commit: None,

@@ -311,6 +311,7 @@ impl Pipeline {
         let appended = &mut self.appended;
         appended.messages += files.iter().map(|file| file.origin.rows).sum::<u64>();
         appended.files += files.len() as u64;
+        appended.grouped_files += files.iter().filter(|file| is_announced(file)).count() as u64;
         appended.data_bytes += files.iter().map(|file| file.data_bytes).sum::<u64>();
         appended.file_bytes += files.iter().map(|file| file.size).sum::<u64>();
         let (version, commit_id, took_us) = match by {

@@ -32,6 +32,10 @@ use s3mq_clock::Anchor;
 pub struct PreloadOptions {
     /// How many versions are added.
     pub versions: u64,
+    /// The number of producers whose commits are imitated.
+    pub producers: NonZeroU16,
+    /// Whether each version has a file of each producer. Otherwise the producers take turns.
+    pub group_commit: bool,
     /// The minimum number of versions between checkpoints. In a long log, the interval grows to a
     /// twentieth of the number of versions. The last version gets a checkpoint too, unless the
     /// preload ends early. Zero turns checkpoints off.
@@ -62,20 +66,10 @@ const MAX_KNOWN_FILES: usize = 60_000;
 /// Without checkpoints, versions are written in groups of this many, one group after the other.
 const STRETCH: u64 = 1000;
 
-/// The producers whose commits a preload imitates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Writers {
-    /// The number of producers.
-    pub producers: NonZeroU16,
-    /// Whether each version has a file of each producer. Otherwise the producers take turns.
-    pub group_commit: bool,
-}
-
-/// Adds the versions that these writers would commit; see [`crate::preload`].
+/// Adds the versions that producers would commit.
 pub(crate) async fn preload(
     lake: &Lake,
     options: PreloadOptions,
-    writers: Writers,
     mut message: impl FnMut() -> Option<Vec<u8>>,
     mut report: impl FnMut(u64),
 ) -> Result<Preloaded, CoreError> {
@@ -87,8 +81,8 @@ pub(crate) async fn preload(
         producer: i32::from(producer),
         epoch: random::id(),
     };
-    let epochs: Vec<_> = (0..writers.producers.get()).map(epoch).collect();
-    let files_per_version = if writers.group_commit {
+    let epochs: Vec<_> = (0..options.producers.get()).map(epoch).collect();
+    let files_per_version = if options.group_commit {
         epochs.len()
     } else {
         1
@@ -115,7 +109,7 @@ pub(crate) async fn preload(
             let anchor = options.anchor.clone();
             let epochs = turns[number as usize % turns.len()];
             let seq = number / turns.len() as u64;
-            let naming = if writers.group_commit {
+            let naming = if options.group_commit {
                 FileNaming::Announced(After::new(&opened.metadata.id, version - 1))
             } else {
                 FileNaming::Predictable

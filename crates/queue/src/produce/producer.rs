@@ -272,6 +272,26 @@ pub(crate) fn check_batch(
 }
 
 #[cfg(test)]
+impl ProducerOptions {
+    /// Opens the table for appending, and creates it if it doesn't exist.
+    pub(crate) async fn open_table(
+        &self,
+        lake: &Lake,
+    ) -> Result<crate::table::open::OpenedTable, CoreError> {
+        use crate::table::create::{NewTable, create_if_absent};
+        use crate::table::ownership::IfForeign;
+
+        let if_foreign = IfForeign::append_if(self.append_to_existing);
+        let Some(schema) = &self.schema else {
+            return crate::table::open_to_append::open_for_bytes(lake, &self.columns, if_foreign)
+                .await;
+        };
+        create_if_absent(lake, NewTable::rows(schema, None).unwrap(), if_foreign).await?;
+        crate::table::open::open(lake).await
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

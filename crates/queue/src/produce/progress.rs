@@ -12,6 +12,8 @@ pub struct Appended {
     pub messages: u64,
     /// The number of data files.
     pub files: u64,
+    /// The data files that were stored for group commit.
+    pub grouped_files: u64,
     /// Bytes of the messages.
     pub data_bytes: u64,
     /// Bytes of the files.

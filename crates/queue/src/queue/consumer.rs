@@ -36,7 +36,8 @@ use crate::table::reading::Reading;
 pub struct ConsumerBuilder {
     pub(super) queue: Queue,
     pub(super) start: StartAt,
-    options: ConsumerOptions,
+    pub(super) options: ConsumerOptions,
+    pub(super) warns_of_missing_table: bool,
 }
 
 impl ConsumerBuilder {
@@ -50,6 +51,7 @@ impl ConsumerBuilder {
                 reading: Reading::WHOLE,
                 ..ConsumerOptions::default()
             },
+            warns_of_missing_table: true,
         }
     }
 
@@ -143,25 +145,17 @@ impl ConsumerBuilder {
         Ok(self.options.clone())
     }
 
+    /// Like [`Self::checked`], with the start position in the log of `lake`.
+    pub(super) async fn resolved(&self, lake: &Lake) -> Result<ConsumerOptions, Error> {
+        let mut options = self.checked()?;
+        options.start = resolve(self.start, lake).await?;
+        Ok(options)
+    }
+
     /// Opens the consumer. If there is no table yet, receiving logs a warning and waits for one.
     pub async fn open(self) -> Result<QueueConsumer, Error> {
-        let options = self.checked()?;
         let lake = self.queue.lake.bound_to_one_table();
-        let options = ConsumerOptions {
-            start: resolve(self.start, &lake).await?,
-            ..options
-        };
-        self.queue.open_consumer(lake, options).await
-    }
-}
-
-impl Queue {
-    /// Opens a consumer. `lake` must be the result of `self.lake.bound_to_one_table()`.
-    pub(super) async fn open_consumer(
-        &self,
-        lake: Lake,
-        options: ConsumerOptions,
-    ) -> Result<QueueConsumer, Error> {
+        let options = self.resolved(&lake).await?;
         let consumer = Consumer::open(&lake, options).await?;
         if let Some(file) = consumer.rewritten() {
             file.warn(&lake);
@@ -179,9 +173,10 @@ impl Queue {
             consumer,
             control,
             _registration: self
+                .queue
                 .registry
                 .register(move |page| page.add_consumer(&table, &source.metrics())),
-            has_waited: false,
+            warns_of_missing_table: self.warns_of_missing_table,
             current: None,
             last_version: u64::MAX,
             has_retractions: false,
@@ -210,8 +205,8 @@ pub struct QueueConsumer {
     pub(super) consumer: Consumer,
     control: ConsumerControl,
     _registration: Registration,
-    /// Whether the consumer has waited before. Only its first wait warns of a missing table.
-    pub(super) has_waited: bool,
+    /// Whether the next wait warns of a missing table. Only the first one does.
+    warns_of_missing_table: bool,
     current: Option<CurrentBatch>,
     /// The consumer ends after this version; `u64::MAX` if it never ends.
     last_version: u64,
@@ -339,8 +334,7 @@ impl QueueConsumer {
 
         let must_wait = self.consumer.find_next().now_or_never().is_none();
         if must_wait {
-            if !self.has_waited {
-                self.has_waited = true;
+            if std::mem::take(&mut self.warns_of_missing_table) {
                 warn_if_no_table(lake);
             }
             // Without a subscription, `Acknowledgements` means that the batches which the program

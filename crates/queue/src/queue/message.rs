@@ -11,7 +11,7 @@ use s3mq_rows::Value;
 use super::{Error, Receipt};
 use crate::consume::dead_letter::DeadLetter;
 use crate::consume::position::Position;
-use crate::consume::received::{BatchPart, ReceivedBatch};
+use crate::consume::received::{BatchPart, Received, ReceivedBatch};
 use crate::consume::start_at::system_time;
 use crate::data::rows::{JsonRows, Row, Rows};
 use crate::subscription::{Messages, SubscriptionHandle};
@@ -330,7 +330,9 @@ impl MessageBatch {
         Self::new(Source::Delivered(messages), receipt)
     }
 
-    fn part(&self) -> BatchPart<'_> {
+    /// The messages with their stamps and sequence numbers, for a bench.
+    #[doc(hidden)]
+    pub fn part(&self) -> BatchPart<'_> {
         match &self.source {
             Source::Read(batch, messages) => batch.part(messages.clone()),
             Source::Delivered(messages) => messages.part(),
@@ -519,6 +521,20 @@ impl MessageBatch {
         match &self.source {
             Source::Read(..) => None,
             Source::Delivered(messages) => Some(messages),
+        }
+    }
+}
+
+impl Received {
+    /// The same item as a consumer without a subscription delivers it.
+    pub(super) fn into_public(self) -> Received<MessageBatch> {
+        match self {
+            Self::Batch(batch) => {
+                let all = 0..batch.len();
+                Received::Batch(MessageBatch::read(Arc::new(batch), all))
+            }
+            Self::End(end) => Received::End(end),
+            Self::Lost(file) => Received::Lost(file),
         }
     }
 }

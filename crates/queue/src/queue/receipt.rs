@@ -189,12 +189,13 @@ impl Receipt {
         Ok(())
     }
 
-    /// Undoes the delivery of these messages, so that they don't use up an attempt. The Python
-    /// package needs this when it closes with messages that never reached the program.
+    /// Undoes the delivery of messages that no handler has seen, so that they use up no attempt.
+    /// Call it before closing, or after refusing an earlier message with their key. They then come
+    /// again after that message.
     #[doc(hidden)]
     pub fn take_back(self) {
         if let Some(open) = self.take() {
-            open.settle(|subscription, messages| subscription.undo_delivery(&messages));
+            open.settle(SubscriptionHandle::take_back);
         }
     }
 }

@@ -11,10 +11,10 @@ use super::metrics::warn_if_no_table;
 use super::prometheus::{Page, Registration, Registry, SubscriptionFigures};
 use super::{
     ConsumerBuilder, ConsumerMetrics, Error, Message, MessageBatch, Queue, check_duration, name_of,
-    resolve,
 };
 use crate::consume::options::ConsumerOptions;
 use crate::consume::position::Position;
+use crate::consume::received::Received;
 use crate::consume::start_at::StartAt;
 use crate::error::CoreError;
 use crate::lease::Lease;
@@ -51,10 +51,10 @@ const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
 #[must_use]
 pub struct SubscriptionBuilder {
     name: String,
-    reading: ConsumerBuilder,
+    pub(super) reading: ConsumerBuilder,
     subscription_type: Option<SubscriptionType>,
     needs_table: bool,
-    options: SubscriptionOptions,
+    pub(super) options: SubscriptionOptions,
 }
 
 impl SubscriptionBuilder {
@@ -219,12 +219,22 @@ impl SubscriptionBuilder {
     /// consumer, `Exclusive` fails with [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover`
     /// waits here until that consumer ends, and the other types share the messages with it.
     pub async fn open(self) -> Result<QueueSubscription, Error> {
+        self.open_or_stand_by(|| {}).await
+    }
+
+    /// Like [`open`](Self::open). A `Failover` consumer calls `on_standby` each time it finds that
+    /// another consumer holds the lease.
+    #[doc(hidden)]
+    pub async fn open_or_stand_by(
+        self,
+        on_standby: impl Fn() + Sync,
+    ) -> Result<QueueSubscription, Error> {
         let name = name_of(&self.name)?;
         let consumer = self.reading.checked()?;
         self.check_durations()?;
 
         let lake = self.reading.queue.lake.bound_to_one_table();
-        let subscription = self.subscribe(&lake, &name, consumer).await?;
+        let subscription = self.subscribe(&lake, &name, consumer, &on_standby).await?;
 
         let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
         let control = SubscriptionControl {
@@ -232,7 +242,9 @@ impl SubscriptionBuilder {
             monitor,
             backlog: Arc::default(),
         };
-        warn_if_no_table(&lake);
+        if self.reading.warns_of_missing_table {
+            warn_if_no_table(&lake);
+        }
         let registry = &self.reading.queue.registry;
         let source = control.clone();
         Ok(QueueSubscription {
@@ -258,11 +270,20 @@ impl SubscriptionBuilder {
         lake: &'a Lake,
         name: &'a SubscriptionName,
         mut consumer: ConsumerOptions,
+        on_standby: &'a (dyn Fn() + Sync),
     ) -> BoxFuture<'a, Result<Subscription, Error>> {
         Box::pin(async move {
             let reads = Box::pin(async {
-                consumer.start = resolve(self.reading.start, lake).await?;
-                Ok(StoredSubscription::read(lake, name).await?)
+                let located = self.reading.start.locate(lake).await?;
+                consumer.start = located.start;
+                let stored = StoredSubscription::read(lake, name).await?;
+                // An existing subscription ignores the start.
+                if let Some(before_oldest) = located.before_oldest
+                    && stored.subscription_type().is_none()
+                {
+                    tracing::warn!("{before_oldest}");
+                }
+                Ok(stored)
             });
             // A subscriber's access policy may allow PUTs only for the subscription's objects.
             let mut stored = self
@@ -281,9 +302,9 @@ impl SubscriptionBuilder {
                 consumer,
                 ..self.options.clone()
             };
-            match Subscription::open_stored(lake, name.clone(), options.clone(), stored, &|| {})
-                .await
-            {
+            let opening =
+                Subscription::open_stored(lake, name.clone(), options.clone(), stored, on_standby);
+            match opening.await {
                 // Another consumer has created the subscription meanwhile.
                 Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
                     options.subscription_type = existing;
@@ -415,19 +436,31 @@ impl QueueSubscription {
     /// ```
     pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         loop {
-            if let Some(failure) = &self.failure {
-                return Err(failure.clone());
+            match self.receive_stamped(max).await? {
+                Received::Batch(batch) => return Ok(batch),
+                Received::Lost(file) => return Err(Error::lost_file(&file)),
+                Received::End(_) => {}
             }
-            let ahead = if max > 1 { max } else { AHEAD };
-            match self.subscription.receive_ahead(max.max(1), ahead).await {
-                Ok(Delivery::Messages(messages)) => {
-                    return Ok(MessageBatch::delivered(messages, &self.control.handle));
-                }
-                Ok(Delivery::Lost(file)) => return Err(Error::lost_file(&file)),
-                Ok(Delivery::Removed(gone)) => return Err(Error::lost_versions(gone)),
-                Ok(Delivery::End(_)) => {}
-                Err(error) => self.failure = Some(error.into()),
+        }
+    }
+
+    /// Like [`receive_batch`](Self::receive_batch), but also returns the ends of streams, and lost
+    /// files with their sequence numbers.
+    #[doc(hidden)]
+    pub async fn receive_stamped(&mut self, max: usize) -> Result<Received<MessageBatch>, Error> {
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone());
+        }
+        let ahead = if max > 1 { max } else { AHEAD };
+        match self.subscription.receive_ahead(max.max(1), ahead).await {
+            Ok(Delivery::Messages(messages)) => {
+                let batch = MessageBatch::delivered(messages, &self.control.handle);
+                Ok(Received::Batch(batch))
             }
+            Ok(Delivery::Lost(file)) => Ok(Received::Lost(file)),
+            Ok(Delivery::End(end)) => Ok(Received::End(end)),
+            Ok(Delivery::Removed(gone)) => Err(Error::lost_versions(gone)),
+            Err(error) => Err(self.failure.insert(error.into()).clone()),
         }
     }
 
@@ -519,7 +552,7 @@ impl QueueSubscription {
 /// ```
 #[derive(Clone, Debug)]
 pub struct SubscriptionControl {
-    handle: Arc<SubscriptionHandle>,
+    pub(super) handle: Arc<SubscriptionHandle>,
     monitor: Arc<tokio::sync::Mutex<SubscriptionMonitor>>,
     /// The last count of the backlog, for Prometheus; `None` if counting failed.
     backlog: Arc<Mutex<Option<u64>>>,
@@ -537,10 +570,11 @@ impl SubscriptionControl {
         self.handle.set_saving_paused(is_paused);
     }
 
-    /// Whether this consumer's own messages up to `version` are acknowledged. Sends no request.
+    /// The first version that has messages of this consumer which aren't acknowledged. Sends no
+    /// request.
     #[doc(hidden)]
-    pub fn has_passed(&self, version: u64) -> bool {
-        self.handle.mark_delete_position().version > version
+    pub fn first_open_version(&self) -> u64 {
+        self.handle.mark_delete_position().version
     }
 
     /// See [`QueueSubscription::statistics`].

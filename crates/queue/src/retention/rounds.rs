@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{RetentionOptions, maintain_now};
 use crate::error::CoreError;
-use crate::lease::leases_released;
+use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::produce::patience::CloseDeadline;
 use crate::table::last_round::MaintenanceState;
@@ -122,7 +122,7 @@ impl RetentionTask {
             }
         }
         self.task.shutdown().await;
-        leases_released().await;
+        Lease::all_released().await;
     }
 }
 

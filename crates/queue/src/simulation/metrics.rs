@@ -278,13 +278,13 @@ fn the_alerts_of_the_manual_work_on_a_page() {
         let page = prometheus_text([&queue]);
         let lease = value(
             &page,
-            "s3mq_subscription_waited_seconds",
+            "s3mq_subscription_waited_seconds_total",
             "subscription=\"billing\",reason=\"lease\"",
         );
         assert_eq!(lease.round(), 20.0);
         assert_eq!(value(&page, "s3mq_store_answering", ""), 0.0);
         assert!(
-            value(&page, "s3mq_store_unanswered_seconds", "") > 20.0,
+            value(&page, "s3mq_store_unanswered_seconds_total", "") > 20.0,
             "{page}"
         );
     });

@@ -36,6 +36,8 @@ use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
 use crate::command::*;
 use crate::consume::consumer::Consumer;
 use crate::consume::options::ConsumerOptions;
+use crate::consume::options::Start;
+use crate::consume::received::Received;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::options::ProducerOptions;
@@ -43,6 +45,7 @@ use crate::produce::producer::Producer;
 use crate::produce::transactions::{Transaction, TransactionWriter};
 use crate::retention::maintain;
 use crate::storage::{Config, Store};
+use crate::subscription::{Delivery, Messages};
 use crate::subscription::{
     Subscription, SubscriptionOptions, delete_subscription, list_subscriptions, seek_subscription,
     subscription_stats,

@@ -14,7 +14,7 @@ use crate::data::rows::count_within;
 
 /// Messages of one data file, in order.
 #[derive(Clone, Debug)]
-pub struct Messages {
+pub(crate) struct Messages {
     pub(super) batch: Arc<ReceivedBatch>,
     /// The indexes of these messages in the batch.
     pub(super) range: Range<usize>,
@@ -109,34 +109,35 @@ impl Messages {
     }
 
     /// How many messages there are.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.range.len()
     }
 
     /// Whether there are no messages.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.range.is_empty()
     }
 
     /// The messages' contents, in order.
-    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+    #[cfg(test)]
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         self.part().messages()
     }
 
     /// The messages with their keys, sequence numbers and time stamps.
-    pub fn part(&self) -> BatchPart<'_> {
+    pub(crate) fn part(&self) -> BatchPart<'_> {
         self.batch.part(self.range.clone())
     }
 
     /// The position of each message in the table.
-    pub fn positions(&self) -> impl Iterator<Item = Position> {
+    pub(crate) fn positions(&self) -> impl Iterator<Item = Position> {
         self.range
             .clone()
             .map(|message| self.batch.position_of(message))
     }
 
     /// The first `count` messages, and the rest.
-    pub fn split_at(self, count: usize) -> (Self, Self) {
+    pub(crate) fn split_at(self, count: usize) -> (Self, Self) {
         let middle = self.range.start + count.min(self.len());
         let first = Self {
             range: self.range.start..middle,

@@ -60,23 +60,24 @@ use crate::consume::options::ConsumerOptions;
 pub(crate) use crate::subscription_spec::SubscriptionType;
 pub(super) use backlog::count_messages;
 pub(crate) use binding::StoredSubscription;
-pub use consumer::{Activity, SubscriptionHandle, WaitReason};
+pub use consumer::{Activity, WaitReason};
 pub(crate) use consumer::{
-    ConsumerProgress, DeliveryStats, Dispatcher, Receiver, Subscription, TimedWait,
+    ConsumerProgress, DeliveryStats, Subscription, SubscriptionHandle, TimedWait,
 };
 pub(crate) use cursor::FailureKind;
-pub use delivery::{CloseReason, Delivery};
+pub use delivery::CloseReason;
+pub(crate) use delivery::Delivery;
 pub(crate) use directory::list_subscriptions;
 pub(crate) use export::{StoredObject, export_subscriptions};
 pub(crate) use manage::{delete_subscription, seek_position, seek_snapshot, seek_subscription};
 pub(super) use marks::{SubscriptionProgress, confirmed_subscriptions, listed_subscriptions};
-pub use messages::Messages;
+pub(crate) use messages::Messages;
 pub use stats::SubscriptionStats;
 pub(crate) use stats::{SubscriptionMonitor, subscription_stats};
 
 /// The options of a subscription.
 #[derive(Clone, Debug)]
-pub struct SubscriptionOptions {
+pub(crate) struct SubscriptionOptions {
     /// The type of the subscription. It can't be changed later.
     pub subscription_type: SubscriptionType,
     /// How the table is read; `start` is where a new subscription begins.

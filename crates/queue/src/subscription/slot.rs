@@ -51,13 +51,6 @@ pub(super) fn slots_by_key(part: BatchPart<'_>) -> Vec<Slot> {
     slots
 }
 
-/// Chooses a consumer's handler for a message, by the hash of its key. The bits that chose the slot
-/// are left out. Otherwise some handlers might get no keys, since a consumer owns only some slots.
-pub(super) fn handler_by_key(message: BatchPart<'_>, handlers: usize) -> usize {
-    let hash = hashes(message).next().unwrap_or(0);
-    (hash / u64::from(SLOTS) % handlers as u64) as usize
-}
-
 /// A map from slots to values. It is indexed by the slot's number, so a lookup needs no search.
 #[derive(Debug)]
 pub(super) struct BySlot<T>(Vec<Option<T>>);

@@ -2,14 +2,11 @@
 //! append to it.
 
 use futures::future::BoxFuture;
-use s3mq_rows::Schema;
 
 use super::access::{Access, check_columns, is_for_test_messages};
 use super::create::{NewTable, create_if_absent};
 use super::open::{OpenedTable, open};
 use super::ownership::{IfForeign, check_writable};
-use super::schema::has_rows;
-use super::writing::check_key;
 use crate::data::columns::OptionalColumn;
 use crate::error::{CoreError, Obstacle};
 use crate::log::lake::Lake;
@@ -34,34 +31,9 @@ pub(crate) fn open_for_bytes<'a>(
     })
 }
 
-/// Like `open_for_bytes`, for appending rows of this schema, with their keys in the column `key`.
-pub(crate) fn open_for_rows<'a>(
-    lake: &'a Lake,
-    schema: &'a Schema,
-    key: Option<&'a str>,
-    if_foreign: IfForeign,
-) -> BoxFuture<'a, Result<OpenedTable, CoreError>> {
-    Box::pin(async move {
-        let access = Access::to_write(Some(schema));
-        let new = NewTable::rows(schema, key).map_err(|error| access.refused(lake, error))?;
-        create_if_absent(lake, new, if_foreign).await?;
-
-        let opened = open(lake).await?;
-        if !has_rows(&opened.metadata) {
-            let reason = "its messages are the bytes in `data`; rows need another table";
-            return Err(access.refused(lake, reason));
-        }
-        access.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
-        check_key(&opened.metadata, key).map_err(|reason| access.refused(lake, reason))?;
-        check_writable(lake, &opened.protocol, &opened.metadata, if_foreign).await?;
-        refuse_real_queue(lake, &opened, if_foreign)?;
-        Ok(opened)
-    })
-}
-
 /// Fails if test messages would go to a table that wasn't created for them, unless the user has
 /// allowed any table.
-fn refuse_real_queue(
+pub(crate) fn refuse_real_queue(
     lake: &Lake,
     table: &OpenedTable,
     if_foreign: IfForeign,

@@ -58,9 +58,9 @@ pub async fn batch(consumer: &mut QueueConsumer) -> (Vec<String>, u64) {
     match next(consumer).await.unwrap() {
         Received::Batch(batch) => {
             let texts = batch
-                .messages()
+                .data()
                 .map(|message| String::from_utf8(message.to_vec()).unwrap());
-            (texts.collect(), batch.nulls)
+            (texts.collect(), batch.part().batch.nulls)
         }
         other => panic!("{other:?}"),
     }

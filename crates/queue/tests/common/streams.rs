@@ -4,10 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use s3mq_queue::command::{
-    Batch, ConsumerOptions, Notice, PacedProducer, Poll, ProducerEpoch, ProducerOptions, Received,
-};
-use s3mq_queue::{Error, Queue, QueueConsumer};
+use s3mq_queue::command::{Batch, Notice, PacedProducer, ProducerEpoch, Received};
+use s3mq_queue::{ConsumerBuilder, Error, ProducerBuilder, Queue, QueueConsumer};
 use tokio::sync::mpsc;
 
 pub use super::objects::*;
@@ -28,24 +26,21 @@ pub fn unhedged(lake: &Queue) -> Queue {
     Queue::at(&store, prefix(lake).parse().unwrap()).unwrap()
 }
 
-/// The options of a consumer that finds new versions quickly.
-pub fn options() -> ConsumerOptions {
-    let mut options = ConsumerOptions::default();
-    options.poll = Poll::Adaptive {
-        expected: Duration::from_millis(20),
-    };
-    options
+/// Prepares a consumer that finds new versions quickly, and gets all ends of streams.
+pub fn reading(lake: &Queue) -> ConsumerBuilder {
+    lake.consumer()
+        .rows(false)
+        .commit_interval(Duration::from_millis(20))
+        .stamps(s3mq_clock::Anchor::now())
 }
 
-pub async fn open_with(lake: &Queue, options: ProducerOptions) -> Result<PacedProducer, Error> {
-    let interval = options.group_commit.unwrap_or(Duration::from_secs(1));
-    PacedProducer::open(lake, options, interval).await
+/// Prepares producer 0, which commits by itself and has no keys.
+pub fn writing(lake: &Queue) -> ProducerBuilder {
+    lake.producer().id(0).keys(false).group_commit(false)
 }
 
 pub async fn producer(lake: &Queue, producer_id: i32) -> PacedProducer {
-    let mut options = ProducerOptions::default();
-    options.producer_id = producer_id;
-    open_with(lake, options).await.unwrap()
+    writing(lake).id(producer_id).open_paced().await.unwrap()
 }
 
 /// The ten messages of the batch with this number, such as `3.0` to `3.9`.
@@ -75,9 +70,9 @@ pub async fn receive(
     while ended < ends {
         match next(consumer).await.unwrap() {
             Received::Batch(batch) => {
-                let stream = streams.entry(batch.origin.unwrap().by).or_default();
-                let sequences = batch.part(0..batch.len()).sequences().flatten();
-                for (sequence, data) in sequences.zip(batch.messages()) {
+                let part = batch.part();
+                let stream = streams.entry(part.batch.origin.unwrap().by).or_default();
+                for (sequence, data) in part.sequences().flatten().zip(batch.data()) {
                     stream.push((*sequence, String::from_utf8(data.to_vec()).unwrap()));
                 }
             }
@@ -110,10 +105,8 @@ pub async fn error_of(consumer: &mut QueueConsumer) -> Error {
 /// Opens a producer that makes no checkpoints, and also returns the receiver of its notices.
 pub async fn telling(lake: &Queue) -> (PacedProducer, mpsc::UnboundedReceiver<Notice>) {
     let (sender, notices) = mpsc::unbounded_channel();
-    let mut options = ProducerOptions::default();
-    options.checkpoint_interval = 0;
-    options.notices = Some(sender);
-    (open_with(lake, options).await.unwrap(), notices)
+    let builder = writing(lake).checkpoint_interval(0).notices(sender);
+    (builder.open_paced().await.unwrap(), notices)
 }
 
 /// Appends batches of ten messages, each a commit of its own.

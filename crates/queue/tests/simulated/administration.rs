@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 
 use s3mq_queue::ErrorKind;
 use s3mq_queue::command::{
-    Problem, Writers, check_if_match, check_store, ensure_bucket, measure_round_trips,
+    PreloadOptions, Problem, check_if_match, check_store, ensure_bucket, measure_round_trips,
 };
 use s3mq_queue::storage::{Needs, Trip};
 
@@ -43,26 +43,19 @@ async fn a_table_is_preloaded_maintained_and_deleted() {
     let lake = lake(store, "administered");
     let message = || Some(vec![1]);
 
-    let one_writer = Writers {
-        producers: NonZeroU16::MIN,
-        group_commit: false,
-    };
-    let done = lake
-        .preload(preload_options(3, 0), one_writer, message, drop)
-        .await;
+    let done = lake.preload(preload_options(3, 0), message, drop).await;
     assert_eq!(done.unwrap().last_version, 3);
 
     let round = lake.maintain(&compaction(3)).await.unwrap();
     assert_eq!(round.compacted_files, 3);
 
     let before = data_files(store, &lake).await.len();
-    let writers = Writers {
+    let of_group = PreloadOptions {
         producers: NonZeroU16::new(2).unwrap(),
         group_commit: true,
+        ..preload_options(2, 0)
     };
-    lake.preload(preload_options(2, 0), writers, message, drop)
-        .await
-        .unwrap();
+    lake.preload(of_group, message, drop).await.unwrap();
     assert_eq!(data_files(store, &lake).await.len(), before + 4);
 
     let nested = false;

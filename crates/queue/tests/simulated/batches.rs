@@ -1,23 +1,21 @@
 //! The roles of a bench work with whole batches, which must fit their table.
 
-use s3mq_queue::command::{Batch, ProducerOptions};
+use s3mq_queue::command::Batch;
+use s3mq_queue::{ProducerBuilder, Queue};
 
 use crate::common::TestStore;
 use crate::common::rows::{order, orders, schema};
-use crate::common::streams::{lake, open_with, send};
+use crate::common::streams::{lake, send, writing};
 
-fn for_orders(key: Option<&str>) -> ProducerOptions {
-    let mut options = ProducerOptions::default();
-    options.schema = Some(schema(&orders()));
-    options.key = key.map(str::to_owned);
-    options
+fn for_orders(queue: &Queue, key: &str) -> ProducerBuilder {
+    queue.producer().schema(schema(&orders())).key(key)
 }
 
 #[s3mq_testkit::test]
 async fn a_producer_takes_only_rows_of_its_schema() {
     let store = &TestStore::embedded().await;
     let of_rows = lake(store, "rows");
-    let open = || open_with(&of_rows, for_orders(Some("customer")));
+    let open = || for_orders(&of_rows, "customer").open_paced();
     let columns = schema(&orders());
 
     let mut rows = Batch::with_schema(&columns);
@@ -38,27 +36,20 @@ async fn a_producer_takes_only_rows_of_its_schema() {
     assert_eq!(message.data(), order(1).as_bytes());
 }
 
-/// The releases that know only bytes make the same checks, so they can't damage a table of rows.
 #[s3mq_testkit::test]
 async fn a_table_of_another_kind_is_refused() {
     let store = &TestStore::embedded().await;
     let of_bytes = lake(store, "bytes");
     send(&of_bytes, 0, 1).await;
     let of_rows = lake(store, "rows");
-    let options = for_orders(Some("customer"));
-    open_with(&of_rows, options).await.unwrap();
+    for_orders(&of_rows, "customer").open_paced().await.unwrap();
 
-    for (table, options, reason) in [
-        (&of_bytes, for_orders(None), "are the bytes"),
-        (&of_rows, for_orders(Some("cents")), "key column is"),
-        (&of_rows, ProducerOptions::default(), "no column `data`"),
+    for (builder, reason) in [
+        (for_orders(&of_bytes, "customer"), "are the bytes"),
+        (for_orders(&of_rows, "cents"), "key column is"),
+        (writing(&of_rows), "no column `data`"),
     ] {
-        let error = open_with(table, options).await.unwrap_err();
+        let error = builder.open_paced().await.unwrap_err();
         assert!(error.to_string().contains(reason), "{reason}: {error}");
     }
-    let reading = of_rows.consumer_with(Default::default()).await.unwrap_err();
-    assert!(
-        reading.to_string().contains("no column `data`"),
-        "{reading}"
-    );
 }

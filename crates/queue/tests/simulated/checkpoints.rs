@@ -6,7 +6,7 @@ use arrow_select::concat::concat_batches;
 use object_store::ObjectStoreExt;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::file::properties::WriterProperties;
-use s3mq_queue::command::{Checkpoint, CheckpointOutcome, Notice, ProducerOptions, Received};
+use s3mq_queue::command::{CheckpointOutcome, Notice, Received};
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{Queue, StartAt};
 use serde_json::json;
@@ -29,23 +29,20 @@ on_every_store!(
 
 /// Opens a producer that makes a checkpoint every `interval` versions.
 async fn checkpointing(queue: &Queue, interval: u64) -> ReportingProducer {
-    let mut settings = ProducerOptions::default();
-    settings.checkpoint_interval = interval;
-    ReportingProducer::open(queue, settings).await
+    let mut producer = ReportingProducer::open(writing(queue).checkpoint_interval(interval)).await;
+    producer.checkpoint_interval = interval;
+    producer
 }
 
-/// The checkpoints that a producer has tried to make.
-fn checkpoints(report: &ProducerReport) -> impl Iterator<Item = &Checkpoint> {
-    report.notices.iter().filter_map(|notice| match notice {
-        Notice::Checkpoint(checkpoint) => Some(checkpoint),
-        Notice::Committed { .. } => None,
-    })
-}
-
+/// The versions of the checkpoints that a producer has tried to make.
 fn checkpoint_versions(report: &ProducerReport) -> Vec<u64> {
-    checkpoints(report)
-        .map(|checkpoint| checkpoint.version)
-        .collect()
+    let mut versions = Vec::new();
+    for notice in &report.notices {
+        if let Notice::Checkpoint(checkpoint) = notice {
+            versions.push(checkpoint.version);
+        }
+    }
+    versions
 }
 
 /// The versions that have a checkpoint file, in ascending order.
@@ -103,7 +100,10 @@ async fn checkpoints_come_at_their_interval_and_are_counted_apart(store: &TestSt
 
     assert_eq!(checkpoint_versions(&report), [5, 10]);
     assert_eq!(checkpoint_files(store, &queue).await, [5, 10]);
-    for made in checkpoints(&report) {
+    for notice in &report.notices {
+        let Notice::Checkpoint(made) = notice else {
+            continue;
+        };
         assert_eq!(made.outcome, CheckpointOutcome::Made, "{made:?}");
         assert!(made.requests.attempts(Purpose::Checkpoint) >= 2, "{made:?}");
         assert!(
@@ -150,7 +150,10 @@ async fn a_failing_checkpoint_does_not_fail_the_stream(store: &TestStore) {
     store.delete(&missing).await;
     let report = producer.send_each(6).await;
     assert_eq!(checkpoint_versions(&report), [4, 8]);
-    for failed in checkpoints(&report) {
+    for notice in &report.notices {
+        let Notice::Checkpoint(failed) = notice else {
+            continue;
+        };
         assert_eq!(failed.outcome, CheckpointOutcome::Failed);
     }
 
@@ -166,7 +169,7 @@ async fn a_checkpointed_table_goes_on_after_its_log_was_cleaned(store: &TestStor
     // Only the checkpoint still has the table's schema.
     let mut consumer = open_consumer(&queue).await;
     // The rows of the cleaned versions are still in the table.
-    let first = next_stamped_batch(&mut consumer).await.position;
+    let first = next_stamped_batch(&mut consumer).await.position();
     assert_eq!(snapshot_of(first), consumer.latest_version());
     assert_eq!(consumer.missing_history(), None);
 
@@ -201,7 +204,7 @@ async fn a_preloaded_table_is_whole_and_goes_on_where_it_ends(store: &TestStore)
     let report = |versions| reported.push(versions);
 
     let done = queue
-        .preload(preload_options(25, 10), ONE_WRITER, message, report)
+        .preload(preload_options(25, 10), message, report)
         .await
         .unwrap();
     assert_eq!(done.last_version, 25);
@@ -211,7 +214,7 @@ async fn a_preloaded_table_is_whole_and_goes_on_where_it_ends(store: &TestStore)
 
     // A preload appends to an existing table.
     let done = queue
-        .preload(preload_options(5, 0), ONE_WRITER, message, drop)
+        .preload(preload_options(5, 0), message, drop)
         .await
         .unwrap();
     assert_eq!(done.last_version, 30);
@@ -229,7 +232,7 @@ async fn a_preload_that_is_ended_early_leaves_no_holes(store: &TestStore) {
     let mut messages = std::iter::repeat_n(b"1724403133.066217".to_vec(), 33);
     let options = preload_options(100, 0);
     let done = queue
-        .preload(options, ONE_WRITER, || messages.next(), drop)
+        .preload(options, || messages.next(), drop)
         .await
         .unwrap();
     assert_eq!(done.last_version, 33);

@@ -4,8 +4,8 @@ use std::assert_matches;
 use std::time::Duration;
 
 use futures::FutureExt;
-use s3mq_queue::command::{LostFile, ProducerOptions, Received};
-use s3mq_queue::{DataEncoding, ErrorKind, Queue, QueueProducer, StartAt};
+use s3mq_queue::command::{LostFile, Received};
+use s3mq_queue::{DataEncoding, ErrorKind, ProducerBuilder, Queue, QueueProducer, StartAt};
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -54,7 +54,7 @@ async fn an_append_that_is_cancelled_leaves_no_gap(store: &TestStore) {
     let mut consumer = open_consumer(&queue).await;
     let mut next_seq = 0;
     while let Received::Batch(batch) = next_stamped(&mut consumer).await.unwrap() {
-        let origin = batch.origin.unwrap();
+        let origin = batch.part().batch.origin.unwrap();
         assert_eq!(origin.first_seq, next_seq);
         next_seq += origin.rows;
     }
@@ -108,8 +108,8 @@ async fn eight_producers_lose_and_double_nothing(store: &TestStore) {
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Sends a batch in each interval. All producers send at the same instants.
-async fn send_steadily(queue: Queue, settings: ProducerOptions, batches: usize) -> ProducerReport {
-    let mut producer = ReportingProducer::open(&queue, settings).await;
+async fn send_steadily(builder: ProducerBuilder, batches: usize) -> ProducerReport {
+    let mut producer = ReportingProducer::open(builder).await;
     for number in 0..batches {
         producer.append(number).await;
         let into_interval_ns = s3mq_clock::monotonic_ns() % INTERVAL.as_nanos() as u64;
@@ -118,18 +118,15 @@ async fn send_steadily(queue: Queue, settings: ProducerOptions, batches: usize) 
     producer.close().await
 }
 
-/// The settings of a producer that commits by itself.
-fn alone(producer_id: i32) -> ProducerOptions {
-    let mut settings = ProducerOptions::default();
-    settings.producer_id = producer_id;
-    settings
+/// Prepares a producer that commits by itself.
+fn alone(queue: &Queue, producer_id: i32) -> ProducerBuilder {
+    writing(queue).id(producer_id)
 }
 
-/// The settings of a producer with group commit.
-fn in_group(producer_id: i32) -> ProducerOptions {
-    let mut settings = alone(producer_id);
-    settings.group_commit = Some(INTERVAL);
-    settings
+/// Prepares a producer with group commit.
+fn in_group(queue: &Queue, producer_id: i32) -> ProducerBuilder {
+    let builder = alone(queue, producer_id);
+    builder.group_commit(true).commit_interval(INTERVAL)
 }
 
 async fn producers_that_commit_together_share_their_commits(store: &TestStore) {
@@ -137,10 +134,10 @@ async fn producers_that_commit_together_share_their_commits(store: &TestStore) {
     send(&queue, -1, 1).await;
     let mut consumer = open_consumer(&queue).await;
     // A producer without group commit works beside the group.
-    let outsider = tokio::spawn(send_steadily(queue.clone(), alone(6), 15));
+    let outsider = tokio::spawn(send_steadily(alone(&queue, 6), 15));
     let mut group = JoinSet::new();
     for id in 0..6 {
-        group.spawn(send_steadily(queue.clone(), in_group(id), 15));
+        group.spawn(send_steadily(in_group(&queue, id), 15));
     }
     let streams = receive(&mut consumer, 8).await;
 
@@ -164,7 +161,7 @@ async fn a_producer_that_others_wait_for_is_replaced(store: &TestStore) {
     let silent = builder.group_commit(true).open().await.unwrap();
     silent.send("first").await.unwrap();
     silent.flush().await.unwrap();
-    let others = [1, 2, 3].map(|id| send_steadily(queue.clone(), in_group(id), 10));
+    let others = [1, 2, 3].map(|id| send_steadily(in_group(&queue, id), 10));
     for report in futures::future::join_all(others).await {
         assert_eq!(report.totals.messages, 100);
     }
@@ -396,10 +393,8 @@ async fn a_producer_whose_log_was_cleaned_has_lost_nothing(store: &TestStore) {
 async fn bounds_do_not_block_files_larger_than_they_are(store: &TestStore) {
     let queue = new_queue(store, "permits");
     send(&queue, 1, 12).await;
-    let mut narrow = consumer_settings();
-    narrow.max_inflight_messages = 3;
-    narrow.max_inflight_bytes = 10;
-    let mut consumer = queue.consumer_with(narrow).await.unwrap();
+    let narrow = narrow_consumer(&queue, 3).max_inflight_bytes(10);
+    let mut consumer = narrow.open().await.unwrap();
     assert_eq!(receive(&mut consumer, 1).await.of(1), whole_stream(12));
 }
 

@@ -54,7 +54,7 @@ impl Splitter {
                 break;
             }
             if scan.is_quoted() {
-                return Err(self.refuse_open_quote(&scan, "that never closes"));
+                return Err(self.move_to_open_quote(&scan, "that never closes"));
             }
 
             self.take_row(row, &scan, take)?;
@@ -85,7 +85,7 @@ impl Splitter {
             Ok(()) => {}
             Err(BadRow::TextAfterQuote) => {
                 return Err(
-                    self.refuse_open_quote(scan, "that doesn't close at the end of a field")
+                    self.move_to_open_quote(scan, "that doesn't close at the end of a field")
                 );
             }
             Err(BadRow::DoubtfulEnd) => return Err(DOUBTFUL_END.to_owned()),
@@ -104,13 +104,14 @@ impl Splitter {
         scan.find_end(&row[..=max_bytes]);
         if scan.is_quoted() {
             let how = format!("that doesn't close within the {max_bytes} bytes of a message");
-            return self.refuse_open_quote(&scan, &how);
+            return self.move_to_open_quote(&scan, &how);
         }
         format!("begins a row that is longer than a message may be, {max_bytes} bytes")
     }
 
-    /// The problem of a quote that stays open. Moves on to the quote's line, which the error names.
-    fn refuse_open_quote(&mut self, scan: &RowScan, how: &str) -> String {
+    /// Moves on to the line of a quote that stays open, since the error names the current line.
+    /// Returns the problem.
+    fn move_to_open_quote(&mut self, scan: &RowScan, how: &str) -> String {
         self.next_number += scan.line_breaks_before_quote;
         format!("has a quote {how}; close it, and write a quote within a field as \"\"")
     }

@@ -17,7 +17,8 @@ use crate::spec::options::{
 };
 use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::{
-    Features, GivenTiming, QueueSpec, RunSpec, TableSpec, Target, Timing, Topic, TransportKind,
+    ClientSpec, Features, GivenTiming, GroupCommit, QueueSpec, RunSpec, TableSpec, Target, Timing,
+    Topic, TransportKind,
 };
 
 #[derive(Clone, Debug, Args)]
@@ -143,20 +144,19 @@ impl SetupArgs {
 
     fn table_target(&self) -> Target {
         let run = &self.run;
-        let client = run.client.client;
-        let mut table = TableSpec {
-            preload_versions: run.preload_versions,
-            data_encoding: self.format.data_encoding,
-            poll: self.poll.policy(),
-            ..TableSpec::new(run.commit_intervals.longest())
-        };
-        table.set_checkpoint_interval(run.checkpoint.checkpoint_interval, client);
         let queue = QueueSpec {
-            has_group_commit: run.group_commit.is_on(),
+            group_commit: GroupCommit::of_option(run.group_commit.given()),
             notifications: self.poll.uses_notifications(),
             hedging: !self.storage.no_hedging,
         };
-        Target::delta(table, client, queue)
+        let client = ClientSpec::new(run.client.client, queue);
+        Target::delta(TableSpec {
+            given_checkpoint_interval: run.checkpoint.checkpoint_interval,
+            preload_versions: run.preload_versions,
+            data_encoding: self.format.data_encoding,
+            poll: self.poll.policy(),
+            ..TableSpec::new(client, run.commit_intervals.longest())
+        })
     }
 
     pub(crate) fn timing(&self) -> GivenTiming {
@@ -164,6 +164,7 @@ impl SetupArgs {
         let mut timing = GivenTiming {
             duration: run.length.seconds(),
             warmup_seconds: run.warmup_seconds,
+            usual_warmup_seconds: None,
             commit_interval: run.commit_intervals.longest(),
             group_commit: run.group_commit.given(),
             poll_interval_ms: self.poll.poll_interval_ms,

@@ -285,9 +285,8 @@ impl SetupArgs {
             ));
         }
         let subscription = self.run.subscription.each().pop();
-        let is_key_shared = subscription.is_some_and(|settings| {
-            settings.options.subscription_type == SubscriptionType::KeyShared
-        });
+        let is_key_shared = subscription
+            .is_some_and(|settings| settings.subscription_type == SubscriptionType::KeyShared);
         if self.transport.has_delta() && is_key_shared && table.key.is_none() {
             return Err(Failure::usage(
                 "a key_shared subscription of rows needs keys; give --key or --keys",

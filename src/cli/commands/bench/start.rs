@@ -54,6 +54,7 @@ impl Setup {
         let cluster = args.transport.cluster()?;
         self.check_each(VariantSetup::check_limits)?;
         self.warn_of_repeated_records();
+        self.warn_of_short_warmup();
         if args.output.keep_data && self.on_delta().count() > 1 {
             eprint_warning(
                 "the variants reuse their queues, so --keep-data keeps only the last variant's messages",
@@ -110,7 +111,7 @@ impl Setup {
         let mut invocation = next_invocation(&self.config().output.output_dir, &begun);
         let intervals = CommitInterval::sorted(
             self.on_delta()
-                .map(|variant| variant.config.info.spec.commit_interval()),
+                .filter_map(|variant| variant.config.info.spec.commit_interval()),
         );
         if intervals.len() > 1 {
             invocation.commit_intervals = intervals;

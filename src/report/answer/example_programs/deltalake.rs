@@ -2,7 +2,7 @@
 //! Python's `write_deltalake` takes another path through the library.
 
 use super::TABLE;
-use crate::spec::info::RunInfo;
+use crate::spec::{TableSpec, Topic};
 use s3mq_queue::DataCompression;
 use s3mq_queue::command::{Poll, deltalake_version};
 
@@ -20,14 +20,14 @@ pub(super) fn introduction() -> String {
     )
 }
 
-pub(super) fn program(info: &RunInfo) -> String {
-    let checkpoint_interval = info.spec.checkpoint_interval();
-    let poll_interval = match info.spec.polling() {
+pub(super) fn program(topic: &Topic, table: &TableSpec) -> String {
+    let checkpoint_interval = table.checkpoint_interval();
+    let poll_interval = match table.polling() {
         Poll::Fixed { interval } => interval,
         Poll::Adaptive { expected } => expected / 10,
     };
     let poll_us = poll_interval.as_micros();
-    let compression = match info.spec.topic.compression {
+    let compression = match topic.compression {
         DataCompression::Lz4 => "LZ4_RAW",
         DataCompression::Zstd => "ZSTD(Default::default())",
         DataCompression::None => "UNCOMPRESSED",
@@ -49,7 +49,9 @@ mod tests {
         let flags = "--client deltalake --checkpoint-interval 7 --data-compression lz4 \
                      --poll fixed --poll-interval-ms 3";
 
-        let program = program(&info_of(flags));
+        let spec = info_of(flags).spec;
+
+        let program = program(&spec.topic, spec.table().unwrap());
 
         for setting in ["u64 = 7;", "from_micros(3000)", "::LZ4_RAW", TABLE] {
             assert!(program.contains(setting), "{setting}: {program}");

@@ -4,18 +4,21 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
-use crate::spec::info::RunInfo;
-use crate::spec::options::{CommitInterval, value_name};
-use s3mq_queue::command::SubscriptionOptions;
+use super::receiving::{self, Receiving};
+use super::{Message, ROW_FILE, SCHEMA_FILE, TABLE, given_group_commit};
+use crate::spec::options::{CommitInterval, Subscribed, value_name};
+use crate::spec::{RunSpec, TableSpec};
+use s3mq_queue::command::Poll;
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The types of `s3mq_queue` that the Rust program may have to import.
-const RUST_TYPES: [&str; 6] = [
+const RUST_TYPES: [&str; 8] = [
     "DataCompression",
     "DataEncoding",
     "Error",
+    "Message",
     "Queue",
+    "QueueProducer",
     "Schema",
     "SubscriptionType",
 ];
@@ -27,7 +30,7 @@ pub(super) struct Code {
 }
 
 impl Code {
-    fn new(python: impl Into<String>, rust: impl Into<String>) -> Self {
+    pub(super) fn new(python: impl Into<String>, rust: impl Into<String>) -> Self {
         Self {
             python: python.into(),
             rust: rust.into(),
@@ -38,56 +41,156 @@ impl Code {
     fn same(code: impl Display) -> Self {
         Self::new(code.to_string(), code.to_string())
     }
-
-    /// Adds a line to the Python program.
-    fn python_line(&mut self, line: &str) {
-        self.python += &format!("\n{line}");
-    }
-
-    /// Adds a line to the body of Rust's `main`.
-    fn rust_line(&mut self, line: &str) {
-        self.rust += &format!("\n    {line}");
-    }
 }
 
-/// The whole program in both languages.
-pub(super) fn program(info: &RunInfo, message: &Message, subscriptions: &[Subscription]) -> Code {
-    let mut body = Code::same("");
-    add_queue(&mut body, info);
-    add_producer(&mut body, info, message);
-    for subscription in subscriptions {
-        add_subscription(&mut body, info, message, subscription);
+/// The whole program in both languages. Its functions can carry any number of messages, and its
+/// `main` tries them with one.
+pub(super) fn program(spec: &RunSpec, table: &TableSpec, message: &Message) -> Code {
+    let subscriptions = spec.subscribed();
+    let mut receive_calls = Vec::new();
+    for subscribed in &subscriptions {
+        receive_calls.push(format!("\"{}\", 1", subscribed.name));
     }
-    if subscriptions.is_empty() {
-        add_consumer(&mut body, info, message);
-    }
-
+    // All subscriptions have the same options.
+    let receiving = match subscriptions.first() {
+        Some(subscribed) => {
+            receiving::of_subscription(&subscription(table, subscribed), subscribed)
+        }
+        None => {
+            receive_calls.push("1".to_owned());
+            let consumer = call(Code::same("queue.consumer"), &[], vec![poll_option(table)]);
+            receiving::of_consumer(&consumer)
+        }
+    };
+    let options = producer_options(spec, table, message);
+    let parts = Parts {
+        queue: queue(spec),
+        producer: call(Code::same("queue.producer"), &[], options),
+        send: send(message),
+        has_rows: matches!(message, Message::Row { .. }),
+        receiving,
+        receive_calls,
+    };
     Code {
-        python: python_script(&body.python, message),
-        rust: rust_main(&body.rust, message),
+        python: parts.python(),
+        rust: parts.rust(),
     }
 }
 
-/// Adds the statement that opens the queue.
-fn add_queue(body: &mut Code, info: &RunInfo) {
+/// What differs between the programs of different runs.
+struct Parts {
+    queue: Code,
+    producer: Code,
+    send: Code,
+    has_rows: bool,
+    receiving: Receiving,
+    /// The arguments of each call of `receive`.
+    receive_calls: Vec<String>,
+}
+
+impl Parts {
+    fn python(&self) -> String {
+        let queue = &self.queue.python;
+        let producer = &self.producer.python;
+        let send = &self.send.python;
+        let receive = &self.receiving.code.python;
+        let mut imports = self.receiving.imports.python.clone();
+        let mut attribute = "data";
+        if self.has_rows {
+            imports += "from pathlib import Path\n";
+            attribute = "row";
+        }
+        let mut program = format!(
+            r#"{imports}
+import s3mq
+
+queue = {queue}
+
+def open_producer():
+    return {producer}
+
+{receive}
+
+def handle(message):
+    print(message.{attribute})
+
+if __name__ == "__main__":
+    with open_producer() as producer:
+        producer.{send}"#
+        );
+        for arguments in &self.receive_calls {
+            program += &format!("\n    receive({arguments})");
+        }
+        program
+    }
+
+    fn rust(&self) -> String {
+        let queue = &self.queue.rust;
+        let producer = &self.producer.rust;
+        let send = &self.send.rust;
+        let receive = &self.receiving.code.rust;
+        let mut receive_calls = String::new();
+        for arguments in &self.receive_calls {
+            receive_calls += &format!("    receive(&queue, {arguments}).await?;\n");
+        }
+        // A program for rows reads files, so it can fail with an I/O error too.
+        let error = if self.has_rows {
+            "Box<dyn std::error::Error>"
+        } else {
+            "Error"
+        };
+        let body = format!(
+            r#"type Result<T> = std::result::Result<T, {error}>;
+
+async fn open_queue() -> Result<Queue> {{
+    let queue = {queue}.open().await?;
+    Ok(queue)
+}}
+
+async fn open_producer(queue: &Queue) -> Result<QueueProducer> {{
+    let producer = {producer}.open().await?;
+    Ok(producer)
+}}
+
+{receive}
+
+async fn handle(message: &Message) {{
+    println!("{{}}", String::from_utf8_lossy(message.data()));
+}}
+
+#[tokio::main]
+async fn main() -> Result<()> {{
+    let queue = open_queue().await?;
+    let producer = open_producer(&queue).await?;
+    producer.{send}.await?;
+    producer.close().await?;
+{receive_calls}    Ok(())
+}}"#
+        );
+
+        let mut types = Vec::from(RUST_TYPES);
+        types.retain(|name| body.contains(name) && !(self.has_rows && *name == "Error"));
+        let types = types.join(", ");
+        let imports = &self.receiving.imports.rust;
+        format!("use std::time::Duration;\n\nuse s3mq_queue::{{{types}}};\n{imports}\n{body}")
+    }
+}
+
+/// The expression that prepares the queue.
+fn queue(spec: &RunSpec) -> Code {
     let mut options = Vec::new();
-    if !info.spec.hedges() {
+    if !spec.hedges() {
         options.push(disabled("hedging"));
     }
-    if !info.spec.uses_notifications() {
+    if !spec.uses_notifications() {
         options.push(disabled("notifications"));
     }
-    let queue = call(Code::new("s3mq.Queue", "Queue::builder"), &[TABLE], options);
-
-    body.python_line(&format!("queue = {}", queue.python));
-    body.rust_line(&format!("let queue = {}.open().await?;", queue.rust));
+    call(Code::new("s3mq.Queue", "Queue::builder"), &[TABLE], options)
 }
 
-/// Adds the statements that send one message.
-fn add_producer(body: &mut Code, info: &RunInfo, message: &Message) {
-    let options = producer_options(info, message);
-    let producer = call(Code::same("queue.producer"), &[], options);
-    let send = match message {
+/// The producer's call that sends one message.
+fn send(message: &Message) -> Code {
+    match message {
         Message::Bytes { has_key: true } => Code::new(
             r#"send(b"paid", key="ann")"#,
             r#"send_keyed("ann", "paid")"#,
@@ -100,91 +203,24 @@ fn add_producer(body: &mut Code, info: &RunInfo, message: &Message) {
                 rust: format!("send({})", row.rust),
             }
         }
-    };
-
-    body.python_line(&format!("with {} as producer:", producer.python));
-    body.python_line(&format!("    producer.{}", send.python));
-
-    body.rust_line(&format!("let producer = {}.open().await?;", producer.rust));
-    body.rust_line(&format!("producer.{}.await?;", send.rust));
-    body.rust_line("producer.close().await?;");
-}
-
-/// Adds the statements that receive one message from a subscription and acknowledge it.
-fn add_subscription(
-    body: &mut Code,
-    info: &RunInfo,
-    message: &Message,
-    subscription: &Subscription,
-) {
-    let kind = subscription.settings.subscription_type;
-    let type_option = Code {
-        python: format!("type=\"{kind}\""),
-        rust: format!(".subscription_type(SubscriptionType::{kind:?})"),
-    };
-    let mut options = vec![type_option, poll_option(info)];
-    options.extend(subscription_options(&subscription.settings));
-    let function = Code::new("queue.subscribe", "queue.subscription");
-    let Code { python, rust } = call(function, &[&subscription.name], options);
-
-    body.python_line(&format!("with {python} as subscription:"));
-    body.python_line("    message = next(subscription)");
-    body.python_line(&format!("    print(message.{})", python_attribute(message)));
-    body.python_line("    message.ack()");
-
-    body.rust_line(&format!("let mut subscription = {rust}.open().await?;"));
-    body.rust_line("let message = subscription.receive().await?;");
-    body.rust_line(r#"println!("{}", String::from_utf8_lossy(message.data()));"#);
-    body.rust_line("message.ack();");
-    body.rust_line("subscription.close().await?;");
-}
-
-/// Adds the statements that receive one message without a subscription.
-fn add_consumer(body: &mut Code, info: &RunInfo, message: &Message) {
-    let Code { python, rust } = call(Code::same("queue.consumer"), &[], vec![poll_option(info)]);
-    let attribute = python_attribute(message);
-
-    body.python_line(&format!("with {python} as consumer:"));
-    body.python_line(&format!("    print(next(consumer).{attribute})"));
-
-    body.rust_line(&format!("let mut consumer = {rust}.open().await?;"));
-    body.rust_line(r#"println!("{}", String::from_utf8_lossy(consumer.receive().await?.data()));"#);
-}
-
-/// The attribute that holds the content of a received message in Python.
-fn python_attribute(message: &Message) -> &'static str {
-    match message {
-        Message::Bytes { .. } => "data",
-        Message::Row { .. } => "row",
     }
 }
 
-/// Puts the imports before `body`, which begins with a line break.
-fn python_script(body: &str, message: &Message) -> String {
-    match message {
-        Message::Bytes { .. } => format!("import s3mq\n{body}"),
-        Message::Row { .. } => format!("from pathlib import Path\n\nimport s3mq\n{body}"),
-    }
-}
-
-/// Wraps `body`, which begins with a line break, in `main`, and imports the types that it names.
-fn rust_main(body: &str, message: &Message) -> String {
-    let error = match message {
-        Message::Bytes { .. } => "Error",
-        // A program for rows reads files, so it can fail with an I/O error too.
-        Message::Row { .. } => "Box<dyn std::error::Error>",
+/// The expression that prepares a consumer of the subscription in the variable `name`.
+fn subscription(table: &TableSpec, subscribed: &Subscribed) -> Code {
+    let kind = subscribed.subscription_type;
+    let mut code = Code {
+        python: format!("queue.subscribe(name, type=\"{kind}\""),
+        rust: format!("queue.subscription(name).subscription_type(SubscriptionType::{kind:?})"),
     };
-    let imports: Vec<_> = RUST_TYPES
-        .into_iter()
-        .filter(|name| *name == error || body.contains(&format!("{name}::")))
-        .collect();
-    format!(
-        "use std::time::Duration;\n\n\
-         use s3mq_queue::{{{}}};\n\n\
-         #[tokio::main]\n\
-         async fn main() -> Result<(), {error}> {{{body}\n    Ok(())\n}}",
-        imports.join(", ")
-    )
+    let mut options = vec![poll_option(table)];
+    options.extend(subscription_options(subscribed));
+    for option in options {
+        code.python += &format!(", {}", option.python);
+        code.rust += &option.rust;
+    }
+    code.python += ")";
+    code
 }
 
 /// Generates a call of `function` with string literals as its `arguments`. The `options` become
@@ -241,27 +277,24 @@ fn disabled(name: &str) -> Code {
 }
 
 /// The option that tells a consumer when to poll.
-fn poll_option(info: &RunInfo) -> Code {
-    let interval = info.spec.polling().interval();
-    if info.spec.polls_at_fixed_times() {
-        option("poll_interval", duration(interval))
-    } else {
-        option("commit_interval", duration(interval))
+fn poll_option(table: &TableSpec) -> Code {
+    match table.polling() {
+        Poll::Fixed { interval } => option("poll_interval", duration(interval)),
+        Poll::Adaptive { expected } => option("commit_interval", duration(expected)),
     }
 }
 
 /// The producer's commit interval, and its options that differ from their defaults.
-fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
-    let spec = &info.spec;
-    let interval = match spec.commit_interval() {
+fn producer_options(spec: &RunSpec, table: &TableSpec, message: &Message) -> Vec<Code> {
+    let interval = match table.commit_interval {
         CommitInterval::Ms(ms) => Duration::from_millis(ms),
         CommitInterval::Auto => Duration::ZERO,
     };
     let mut options = vec![option("commit_interval", duration(interval))];
-    if spec.has_group_commit() {
-        options.push(enabled("group_commit"));
-    } else if spec.group_commit_pays() {
-        options.push(disabled("group_commit"));
+    match given_group_commit(spec) {
+        Some(true) => options.push(enabled("group_commit")),
+        Some(false) => options.push(disabled("group_commit")),
+        None => {}
     }
 
     match message {
@@ -277,7 +310,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         }
     }
 
-    let compression = info.spec.topic.compression;
+    let compression = spec.topic.compression;
     if compression != DataCompression::None {
         let value = Code {
             python: format!("{:?}", value_name(&compression)),
@@ -285,7 +318,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         };
         options.push(option("compression", value));
     }
-    let encoding = info.spec.format_args().data_encoding;
+    let encoding = table.data_encoding;
     if encoding != DataEncoding::Plain {
         let value = Code {
             python: format!("{:?}", value_name(&encoding)),
@@ -294,7 +327,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         options.push(option("encoding", value));
     }
 
-    if let Some(checkpoint_interval) = spec.given_checkpoint_interval() {
+    if let Some(checkpoint_interval) = table.given_checkpoint_interval {
         options.push(option(
             "checkpoint_interval",
             Code::same(checkpoint_interval),
@@ -312,8 +345,8 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
 }
 
 /// Generates an option for each timing or redelivery setting that differs from its default.
-pub(super) fn subscription_options(settings: &SubscriptionOptions) -> Vec<Code> {
-    let defaults = SubscriptionOptions::default();
+pub(super) fn subscription_options(settings: &Subscribed) -> Vec<Code> {
+    let defaults = settings.with_defaults();
     let mut options = Vec::new();
     if settings.ack_interval != defaults.ack_interval {
         options.push(option("ack_interval", duration(settings.ack_interval)));

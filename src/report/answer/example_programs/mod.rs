@@ -6,14 +6,16 @@ mod deltalake;
 #[expect(dead_code, reason = "the program is only compiled")]
 mod deltalake_program;
 mod library;
+mod receiving;
 mod shell;
 
 use crate::judge::run::Run;
 use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
+use crate::spec::options::{PollPolicy, Subscribed};
 use crate::spec::workload::RowsInfo;
+use crate::spec::{RunSpec, TableSpec};
 use s3mq_queue::DataEncoding;
-use s3mq_queue::command::SubscriptionOptions;
 
 /// The path of the programs' table, within the bucket that the environment names.
 const TABLE: &str = "orders";
@@ -33,14 +35,14 @@ pub(crate) struct ExamplePrograms {
 impl ExamplePrograms {
     /// The programs for a run; `None` for Kafka, or if the run misses the objective.
     pub(super) fn of_run(run: &Run) -> Option<Self> {
-        let is_example = run.measured.has_store() && run.assessment.passes();
-        is_example.then(|| Self::new(&run.info))
+        let table = run.info.spec.table()?;
+        run.assessment.passes().then(|| Self::new(&run.info, table))
     }
 
-    fn new(info: &RunInfo) -> Self {
-        match info.spec.client().unwrap_or_default() {
+    fn new(info: &RunInfo, table: &TableSpec) -> Self {
+        match table.client() {
             Client::S3mq => {
-                let queue = QueuePrograms::new(info);
+                let queue = QueuePrograms::new(info, table);
                 Self {
                     introduction: queue.introduction(),
                     programs: vec![
@@ -52,7 +54,7 @@ impl ExamplePrograms {
             }
             Client::Deltalake => Self {
                 introduction: deltalake::introduction(),
-                programs: vec![("Rust", deltalake::program(info))],
+                programs: vec![("Rust", deltalake::program(&info.spec.topic, table))],
             },
         }
     }
@@ -67,6 +69,8 @@ struct QueuePrograms {
     rust: String,
     /// Whether the run used an option for which the shell commands have no flag.
     needs_library: bool,
+    /// Whether the run had a limit that only a bench can set.
+    needs_bench: bool,
     message: Message,
 }
 
@@ -111,48 +115,43 @@ fn needs_no_quoting(name: &str) -> bool {
         .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// A subscription from which the programs receive.
-struct Subscription {
-    name: String,
-    settings: SubscriptionOptions,
+/// The choice of group commit that a program has to name; `None` if the default makes it.
+fn given_group_commit(spec: &RunSpec) -> Option<bool> {
+    let has_rivals = spec.topic.producers > spec.topic.tables;
+    let given = spec.group_commit().as_option();
+    given.filter(|is_on| *is_on || has_rivals)
 }
 
-impl Subscription {
-    fn all_of(info: &RunInfo) -> Vec<Self> {
-        info.spec
-            .subscribed()
-            .into_iter()
-            .map(|subscription| Self {
-                name: subscription.name.to_string(),
-                settings: subscription.options,
-            })
-            .collect()
-    }
+/// Whether a subscription has an option for which `s3mq receive` has no flag.
+fn needs_library(settings: &Subscribed) -> bool {
+    let options = library::subscription_options(settings);
+    settings.receivers > 1 || options.len() > shell::timing_flags(settings).len()
+}
 
-    /// Whether the subscription has an option for which `s3mq receive` has no flag.
-    fn needs_library(&self) -> bool {
-        let options = library::subscription_options(&self.settings);
-        let flags = shell::timing_flags(&self.settings);
-        options.len() > flags.len()
-    }
+fn needs_bench(settings: &Subscribed) -> bool {
+    let defaults = settings.with_defaults();
+    settings.max_entries != defaults.max_entries
+        || settings.max_read_bytes != defaults.max_read_bytes
+        || settings.max_ack_holes != defaults.max_ack_holes
 }
 
 impl QueuePrograms {
-    fn new(info: &RunInfo) -> Self {
-        let subscriptions = Subscription::all_of(info);
+    fn new(info: &RunInfo, table: &TableSpec) -> Self {
+        let subscriptions = info.spec.subscribed();
         let message = Message::new(info);
-        let program = library::program(info, &message, &subscriptions);
-        let needs_library = subscriptions.iter().any(Subscription::needs_library)
-            || info.spec.polls_at_fixed_times()
+        let program = library::program(&info.spec, table, &message);
+        let needs_library = subscriptions.iter().any(needs_library)
+            || table.poll == PollPolicy::Fixed
             || !info.spec.uses_notifications()
-            || info.spec.format_args().data_encoding != DataEncoding::Plain
-            || info.spec.given_checkpoint_interval().is_some();
+            || table.data_encoding != DataEncoding::Plain
+            || table.given_checkpoint_interval.is_some();
 
         Self {
-            shell: shell::commands(info, &message, &subscriptions),
+            shell: shell::commands(info, table, &message),
             python: program.python,
             rust: program.rust,
             needs_library,
+            needs_bench: subscriptions.iter().any(needs_bench),
             message,
         }
     }
@@ -165,6 +164,9 @@ impl QueuePrograms {
         );
         if self.needs_library {
             text += " Only Python and Rust have all of this run's options.";
+        }
+        if self.needs_bench {
+            text += " Only a bench has --max-entries, --max-read-bytes and --max-ack-holes.";
         }
         if let Message::Row { key_column } = &self.message {
             text += &format!(" First save your schema as {SCHEMA_FILE} and one row as {ROW_FILE}");
@@ -184,7 +186,8 @@ mod tests {
     use crate::spec::workload::KeyColumn;
 
     fn programs_for(flags: &str) -> QueuePrograms {
-        QueuePrograms::new(&info_of(flags))
+        let info = info_of(flags);
+        QueuePrograms::new(&info, info.spec.table().unwrap())
     }
 
     #[track_caller]
@@ -210,7 +213,7 @@ mod tests {
 
         assert_contains(
             &programs_for("--subscription a").python,
-            &[r#"subscribe("a", type="exclusive", commit_interval=1)"#],
+            &[r#"subscribe(name, type="exclusive", commit_interval=1)"#],
         );
 
         let auto = programs_for("--autocommit-duration-ms auto");
@@ -225,7 +228,7 @@ mod tests {
         assert_contains(
             &auto.rust,
             &[
-                "use s3mq_queue::{Error, Queue};",
+                "use s3mq_queue::{Error, Message, Queue, QueueProducer};",
                 "(Duration::ZERO)",
                 "(Duration::from_millis(10))",
             ],
@@ -233,9 +236,9 @@ mod tests {
     }
 
     #[test]
-    fn what_a_bench_chose_itself_is_named_too() {
+    fn the_options_of_a_run_are_named() {
         let all = programs_for(
-            "--producers 6 --autocommit-duration-ms 500 --retention 1h --data-compression zstd --keys 5 --subscription a \
+            "--group-commit --autocommit-duration-ms 500 --retention 1h --data-compression zstd --keys 5 --subscription a \
              --subscription-type key_shared",
         );
 
@@ -250,13 +253,13 @@ mod tests {
             &[
                 r#"producer(commit_interval=0.5, group_commit=True, keys=True, compression="zstd", retention="3600s")"#,
                 r#"send(b"paid", key="ann")"#,
-                r#"subscribe("a", type="key_shared", commit_interval=0.5)"#,
+                r#"subscribe(name, type="key_shared", commit_interval=0.5)"#,
             ],
         );
         assert_contains(
             &all.rust,
             &[
-                "{DataCompression, Error, Queue, SubscriptionType}",
+                "{DataCompression, Error, Message, Queue, QueueProducer, SubscriptionType}",
                 ".group_commit(true).keys(true).compression(DataCompression::Zstd).retention(Duration::from_secs(3600))",
                 ".subscription_type(SubscriptionType::KeyShared).commit_interval(Duration::from_millis(500))",
             ],
@@ -268,7 +271,7 @@ mod tests {
         let keyed = |column| {
             let mut info = info_of("--keys 5");
             info.spec.topic.features.rows = Some(rows_of(column, KeyColumn::Added));
-            QueuePrograms::new(&info)
+            QueuePrograms::new(&info, info.spec.table().unwrap())
         };
 
         let rows = keyed("id");
@@ -294,7 +297,7 @@ mod tests {
         assert_contains(
             &rows.rust,
             &[
-                "{Queue, Schema}",
+                "{Message, Queue, QueueProducer, Schema}",
                 r#".schema(Schema::from_json(std::fs::read("schema.json")?)?).key("id").open()"#,
             ],
         );
@@ -341,6 +344,31 @@ mod tests {
     }
 
     #[test]
+    fn group_commit_is_named_only_if_it_was_given() {
+        assert!(
+            !programs_for("--producers 6")
+                .python
+                .contains("group_commit")
+        );
+        let off = programs_for("--producers 6 --group-commit=false");
+        assert_contains(&off.python, &["group_commit=False"]);
+    }
+
+    #[test]
+    fn the_programs_have_as_many_handlers_as_the_run() {
+        let flags = "--subscription a --receivers 8 --subscription-type";
+
+        let by_key = programs_for(&format!("{flags} key_shared --receiver-queue-size 50"));
+        let shared = programs_for(&format!("{flags} shared"));
+
+        assert_contains(&by_key.python, &["[Inbox(50) for _ in range(8)]"]);
+        assert_contains(&by_key.rust, &["in 0..8", "channel::<Message>(50)"]);
+        assert_contains(&shared.python, &["[Inbox(1)] * 8"]);
+        assert_contains(&shared.rust, &["handlers.len() == 8"]);
+        assert!(by_key.needs_library && shared.needs_library);
+    }
+
+    #[test]
     fn each_subscription_has_its_command_and_its_calls() {
         let two = programs_for("--subscription a --subscription b");
         for name in ["a", "b"] {
@@ -350,7 +378,7 @@ mod tests {
                     "\ns3mq receive --lake-path orders --subscription={name} "
                 )],
             );
-            assert_contains(&two.rust, &[&format!("queue.subscription(\"{name}\")")]);
+            assert_contains(&two.rust, &[&format!("receive(&queue, \"{name}\", 1)")]);
         }
     }
 }

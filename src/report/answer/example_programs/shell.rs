@@ -1,24 +1,23 @@
 //! The example program as shell commands.
 
-use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
+use super::{Message, ROW_FILE, SCHEMA_FILE, TABLE, given_group_commit};
+use crate::spec::TableSpec;
 use crate::spec::info::RunInfo;
-use crate::spec::options::{CommitInterval, value_name};
+use crate::spec::options::{CommitInterval, Subscribed, value_name};
 use s3mq_queue::DataCompression;
-use s3mq_queue::command::{RetentionOptions, SubscriptionOptions};
+use s3mq_queue::command::RetentionOptions;
 
 /// The commands that send, receive and maintain the table, one on each line.
-pub(super) fn commands(
-    info: &RunInfo,
-    message: &Message,
-    subscriptions: &[Subscription],
-) -> String {
+pub(super) fn commands(info: &RunInfo, table: &TableSpec, message: &Message) -> String {
     let mut table_flags = format!("--lake-path {TABLE}");
     if !info.spec.hedges() {
         table_flags += " --no-hedging";
     }
 
-    let mut lines = vec![send_command(info, message, &table_flags)];
-    for Subscription { name, settings } in subscriptions {
+    let subscriptions = info.spec.subscribed();
+    let mut lines = vec![send_command(info, table, message, &table_flags)];
+    for settings in &subscriptions {
+        let name = &settings.name;
         let kind = settings.subscription_type;
         let timing = timing_flags(settings).concat();
         // The name is attached with `=`, because it may begin with a hyphen.
@@ -39,13 +38,13 @@ pub(super) fn commands(
 }
 
 /// A pipeline that feeds one message to `s3mq send`.
-fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String {
+fn send_command(info: &RunInfo, table: &TableSpec, message: &Message, table_flags: &str) -> String {
     let input = match message {
         Message::Bytes { has_key: false } => r"printf 'paid\n'".to_owned(),
         Message::Bytes { has_key: true } => r"printf 'ann\tpaid\n'".to_owned(),
         Message::Row { .. } => format!("cat {ROW_FILE}"),
     };
-    let interval = match info.spec.commit_interval() {
+    let interval = match table.commit_interval {
         CommitInterval::Ms(ms) => format!("{ms}ms"),
         CommitInterval::Auto => "auto".to_owned(),
     };
@@ -62,10 +61,10 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
             }
         }
     }
-    if info.spec.has_group_commit() {
-        command += " --group-commit";
-    } else if info.spec.group_commit_pays() {
-        command += " --group-commit=false";
+    match given_group_commit(&info.spec) {
+        Some(true) => command += " --group-commit",
+        Some(false) => command += " --group-commit=false",
+        None => {}
     }
     let compression = info.spec.topic.compression;
     if compression != DataCompression::None {
@@ -75,8 +74,8 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
 }
 
 /// The flags of `s3mq receive` for the times that differ from their defaults.
-pub(super) fn timing_flags(settings: &SubscriptionOptions) -> Vec<String> {
-    let defaults = SubscriptionOptions::default();
+pub(super) fn timing_flags(settings: &Subscribed) -> Vec<String> {
+    let defaults = settings.with_defaults();
     let mut flags = Vec::new();
     if settings.lease != defaults.lease {
         flags.push(format!(" --lease-seconds {}", settings.lease.as_secs_f64()));

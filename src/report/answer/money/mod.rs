@@ -395,7 +395,7 @@ fn average_rate_note(run: &Run) -> Option<String> {
     // commit interval isn't fixed, the smaller files are committed more often.
     let files_at_average = deployment.writes_per_second(average).files;
     let files_at_peak = deployment.writes_per_second(run.rate()).files;
-    if files_at_average < 0.9 * files_at_peak || run.info.spec.commit_interval().ms().is_none() {
+    if files_at_average < 0.9 * files_at_peak || run.info.spec.commit_ms().is_none() {
         return Some(format!(
             "the average rate commits at another pace, so its requests are a rough estimate: \
              a bench at {} messages/s measures them",

@@ -76,10 +76,7 @@ pub(super) fn of_sides(planned: PlannedRate) -> Table {
 pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
     let names = varied_settings(all.iter().map(|planned| &planned.plan.variant));
     let has_average = all.iter().any(|planned| planned.is_billed_at_average());
-    let group_commits = distinct(
-        all.iter()
-            .map(|planned| planned.plan.info.spec.has_group_commit()),
-    );
+    let group_commits = distinct(all.iter().map(|planned| planned.rate.group_commit));
     let shows_group_commit = group_commits.len() > 1 && !names.contains(&Setting::GroupCommit);
     let mut sorted = all.to_vec();
     sort_by_variant(&mut sorted, |planned| &planned.plan.variant);
@@ -93,7 +90,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
         if shows_group_commit {
             row.push(
                 Setting::GroupCommit.flag(),
-                planned.plan.info.spec.has_group_commit().to_string(),
+                planned.rate.group_commit.to_string(),
             );
         }
         row.push_rate(planned.rate.rate);

@@ -1,10 +1,9 @@
 //! The parts of a bill match the requests that were sent.
 
-use std::sync::Arc;
-
 use futures::future::join_all;
-use s3mq_queue::command::{ConsumerOptions, Delivery};
 use s3mq_queue::{Queue, storage};
+
+use s3mq_queue::command::Poll;
 
 use super::tables::Bench;
 use super::*;
@@ -41,7 +40,7 @@ fn leases_are_billed_apart_from_data() {
     finished.has_about("/bill/parts/data", 2.0 * PUT + 4.0 * GET, 0.1);
     finished.has_about("/bill/parts/commits", 2.0 * PUT, 0.02);
     finished.has("/bill/parts/finding_commits", 3.8 * GET..=30.0 * GET);
-    let [puts, gets, lists] = bench.info.spec.subscribed()[0].options.requests_a_second(2);
+    let [puts, gets, lists] = bench.info.spec.subscribed()[0].requests_a_second(2);
     finished.has_about(
         "/bill/parts/subscriptions",
         (puts + lists) * PUT + gets * GET,
@@ -77,26 +76,23 @@ async fn idle_load(bench: &Bench) -> Load {
     producer.send("a").await.unwrap();
     producer.flush().await.unwrap();
 
-    let mut reading = ConsumerOptions::default();
-    reading.poll = bench.info.spec.polling();
-    let mut subscribed = spec.subscribed().remove(0);
-    subscribed.options.consumer = reading;
-    let subscribed = Arc::new(subscribed);
+    let subscribed = spec.subscribed().remove(0);
     let queues = join_all((0..spec.topic.consumers).map(|_| connect(&config))).await;
-    for queue in queues.clone() {
-        let subscribed = subscribed.clone();
+    for queue in &queues {
+        let mut builder = queue
+            .subscription("a")
+            .subscription_type(subscribed.subscription_type)
+            .lease(subscribed.lease)
+            .ack_interval(subscribed.ack_interval);
+        builder = match spec.table().unwrap().polling() {
+            Poll::Adaptive { expected } => builder.commit_interval(expected),
+            Poll::Fixed { interval } => builder.poll_interval(interval),
+        };
         tokio::spawn(async move {
-            let opened =
-                queue.subscription_with(subscribed.name.clone(), subscribed.options.clone());
-            let subscription = Box::pin(opened).await.unwrap();
-            let handle = subscription.handle();
-            let (_dispatcher, mut receivers) = subscription.dispatch(1, 10);
-            while let Ok(delivery) = receivers[0].receive(1).await {
-                // An unacknowledged message would keep its key's hand-over going, and that isn't
-                // idle.
-                if let Delivery::Messages(messages) = delivery {
-                    handle.ack(&messages);
-                }
+            let mut subscription = Box::pin(builder.open()).await.unwrap();
+            // An unacknowledged message would keep its key's hand-over going, and that isn't idle.
+            while let Ok(message) = subscription.receive().await {
+                message.ack();
             }
         });
     }

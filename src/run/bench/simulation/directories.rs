@@ -47,8 +47,9 @@ fn run_command(
                 poll_interval_ms: None,
                 duration: config.info.spec.timing.duration,
                 warmup_seconds: Some(config.info.spec.timing.warmup_seconds),
-                commit_interval: config.info.spec.commit_interval(),
-                group_commit: Some(config.info.spec.has_group_commit()),
+                usual_warmup_seconds: None,
+                commit_interval: config.info.spec.stored_table().commit_interval,
+                group_commit: config.info.spec.group_commit().as_option(),
             },
 
             variants,

@@ -10,6 +10,7 @@ mod confidence;
 mod directories;
 mod groups;
 mod interruption;
+mod joining;
 mod pauses;
 mod plans;
 mod rows;

@@ -10,7 +10,6 @@ use super::tables::Bench;
 use super::*;
 use crate::results::cost::Load;
 use crate::run::roles::producer::{Shutdown, produce};
-use crate::spec::client::Client;
 use crate::spec::settings::ProducerSettings;
 use crate::spec::workload::{Arrival, Schedule, Share};
 use crate::transport::delta::{TableSender, connect_store};
@@ -107,14 +106,9 @@ fn producer_roles_that_start_together_stop_racing_too() {
 
         let (_server, config) = bench.serve().await;
         let (_, queue) = connect(&config).await;
-        let open = |_| {
-            TableSender::open(
-                &queue,
-                Client::S3mq,
-                Default::default(),
-                Duration::from_secs(1),
-            )
-        };
+        let table = settings.spec.table().unwrap();
+        let builder = queue.producer().group_commit(false);
+        let open = |_| TableSender::open(&queue, table, builder.clone());
         let senders = join_all((0..2).map(open)).await.into_iter();
         let roles = senders.map(|sender| {
             let shutdown = Shutdown {

@@ -45,7 +45,7 @@ impl Step<'_> {
         }
         state.is_interrupted = true;
 
-        let commit_interval = spec.commit_interval().as_duration();
+        let commit_interval = spec.batch_interval();
         let interval = commit_interval.min(MAX_LAST_INTERVAL).as_secs_f64();
         let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;

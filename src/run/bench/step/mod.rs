@@ -281,7 +281,7 @@ impl Step<'_> {
             return None;
         }
         let objective = info.goals.conditions();
-        let commit_interval = info.spec.commit_interval().as_duration();
+        let commit_interval = info.spec.batch_interval();
         Some(StoppingRule::new(&objective, self.rate, commit_interval))
     }
 
@@ -394,7 +394,7 @@ impl Step<'_> {
     fn schedule_start_us(&self, anchor: &Anchor) -> i64 {
         let earliest_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
         let spec = &self.config.info.spec;
-        let interval = spec.commit_interval().as_duration();
+        let interval = spec.batch_interval();
         if !spec.has_group_commit() || interval > spec.timing.duration.as_duration() {
             return earliest_us;
         }
@@ -444,7 +444,7 @@ impl Step<'_> {
         }
         *stopping_rule = None;
 
-        let interval = spec.commit_interval().as_duration().as_secs_f64();
+        let interval = spec.batch_interval().as_secs_f64();
         let earliest_end = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
         let end = (earliest_end / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;

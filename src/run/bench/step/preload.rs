@@ -17,7 +17,8 @@ impl Step<'_> {
     /// Returns the version that the consumers of each table start at. Without a preload, the list
     /// is empty.
     pub(super) async fn preload(&mut self) -> Result<Vec<u64>, BenchError> {
-        let versions = self.config.info.spec.preload_versions();
+        let table = self.config.info.spec.table();
+        let versions = table.map_or(0, |table| table.preload_versions);
         if versions == 0 {
             return Ok(Vec::new());
         }

@@ -50,11 +50,13 @@ impl Step<'_> {
             report.latency_shift = latency_shift;
             report.confidence_intervals = confidence_intervals(&timeline, spec);
         }
-        if spec.ages() {
+        if let Some(table) = spec.table()
+            && table.client().ages()
+        {
             report.aging = timeline.commits.aging(Logs {
                 tables: spec.topic.tables,
-                preloaded_versions: spec.preload_versions(),
-                cycle: spec.checkpoint_interval(),
+                preloaded_versions: table.preload_versions,
+                cycle: table.checkpoint_interval(),
             });
         }
         if let Some(cause) = report.kafka_limits.client_limit() {
@@ -68,7 +70,7 @@ impl Step<'_> {
             match report.client {
                 Client::S3mq => record_bottleneck(
                     &mut report,
-                    spec.commit_interval().as_duration(),
+                    spec.batch_interval(),
                     &bandwidth_limits,
                     window_limit,
                 ),
@@ -106,7 +108,7 @@ impl Step<'_> {
         let judgement = judge(&Evidence {
             rate: self.rate,
             trend,
-            commit_interval: spec.commit_interval().as_duration(),
+            commit_interval: spec.batch_interval(),
             interval_seconds: spec.timing.timeline_interval.as_f64(),
             bench_pause_seconds: delaying_pause_seconds(bench_pause_seconds, hosts.fleet.as_ref()),
             producers: &processes.producers,
@@ -121,7 +123,7 @@ impl Step<'_> {
         let report = StepReport {
             rate: self.rate,
             transport: self.config.info.spec.transport(),
-            client: spec.client().unwrap_or_default(),
+            client: spec.stored_table().client(),
             verdict: Verdict::from_causes(&judgement.causes),
             causes: judgement.causes,
             lost_is_incomplete: consumer.lost_is_incomplete(),

@@ -36,7 +36,7 @@ impl StepState {
         // infer this spacing from its message counts, because several consumers may each count the
         // same message.
         let message_spacing = Duration::from_secs_f64(rate.per_second().recip());
-        let commit_spacing = spec.commit_interval().as_duration().max(message_spacing);
+        let commit_spacing = spec.batch_interval().max(message_spacing);
         let timeline = Timeline::new(
             spec.timing.timeline_interval.as_duration(),
             spec.timing.percentiles.clone(),

@@ -56,6 +56,7 @@ impl<Batch: Delivery> Files<Batch> {
         report: impl FnMut(Event) + Send + 'static,
     ) -> io::Result<Self> {
         let spec = &settings.spec;
+        let table = spec.stored_table();
         let journal_columns = if settings.subscription.is_some() {
             Batch::JOURNAL_COLUMNS
         } else {
@@ -88,9 +89,9 @@ impl<Batch: Delivery> Files<Batch> {
                 store_server: None,
                 client: spec.client(),
                 message_bytes: 0,
-                commit_interval: spec.commit_interval(),
-                poll: spec.poll_policy(),
-                poll_interval_ms: spec.polling().interval().as_secs_f64() * 1e3,
+                commit_interval: table.commit_interval,
+                poll: table.poll,
+                poll_interval_ms: table.polling().interval().as_secs_f64() * 1e3,
                 consumers: 1,
                 has_bursts: spec.topic.arrival == Arrival::Burst,
             },

@@ -383,9 +383,6 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     if let Some(transfers) = closed.traffic.transfers {
         sink.report(Event::Transfers(transfers));
     }
-    for end in &closed.ends {
-        tally.record_end(end);
-    }
 
     tally.write_last_row(sink)?;
     tally.end_interval(sink)?;

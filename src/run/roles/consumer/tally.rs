@@ -96,9 +96,7 @@ impl<'a> Tally<'a> {
 
     /// Enables the tracking of each commit's lateness, which a bench needs for its verdict.
     pub(super) fn track_lateness(&mut self) {
-        self.lateness = Some(LatenessTracker::new(
-            self.settings.spec.commit_interval().as_duration(),
-        ));
+        self.lateness = Some(LatenessTracker::new(self.settings.spec.batch_interval()));
     }
 
     /// Counts and measures a batch, and passes it on to `sink`.
@@ -456,7 +454,7 @@ impl<'a> Tally<'a> {
         let knows_ends = ended == Ended::EndOfStream && !self.ledger.is_part();
         let open_streams = if knows_ends {
             self.epochs
-                .open_streams(self.settings.spec.commit_interval().as_duration())
+                .open_streams(self.settings.spec.batch_interval())
         } else {
             Vec::new()
         };

@@ -192,7 +192,7 @@ impl Cutter {
 
         // `try_send` can't find the channel full, because a batch only becomes due after the sender
         // has taken the previous batch.
-        let batch = self.close_batch();
+        let batch = self.close_batch(Batcher::close);
         self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
@@ -228,7 +228,7 @@ impl Cutter {
             return;
         }
         let earlier = self.cut_batches;
-        let batch = self.close_batch();
+        let batch = self.close_batch(Batcher::close);
         s3mq_seam::block_on(async {
             tokio::select! {
                 biased;
@@ -240,12 +240,12 @@ impl Cutter {
         });
     }
 
-    /// Closes the batch and sends it to the queue, waiting for room.
+    /// Closes the full batch and sends it to the queue, waiting for room.
     pub(super) fn cut(&mut self) -> Result<(), QueueClosed> {
         if self.batcher.batch.is_empty() {
             return Ok(());
         }
-        let batch = self.close_batch();
+        let batch = self.close_batch(Batcher::close_early);
         let waits_from_ns = s3mq_clock::monotonic_ns();
         let sent = s3mq_seam::block_on(self.batches.send(batch)).map_err(|_| QueueClosed);
         self.held_up_ns += s3mq_clock::monotonic_ns() - waits_from_ns;
@@ -253,8 +253,8 @@ impl Cutter {
     }
 
     /// Closes the batch, stamps it with the current time, and returns it.
-    fn close_batch(&mut self) -> Batch {
-        let mut closed = self.batcher.close();
+    fn close_batch(&mut self, close: fn(&mut Batcher) -> Batch) -> Batch {
+        let mut closed = close(&mut self.batcher);
         closed.sealed_at(self.anchor.now_us());
         // A batch may fill up partway through the messages of one tick. The remaining messages go
         // into the new batch, and keep the same hand-over time.

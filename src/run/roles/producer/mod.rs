@@ -130,7 +130,7 @@ pub(crate) async fn produce<S: Sender>(
     let (interval_sender, mut intervals) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
     let pacer = Pacer {
-        interval: settings.spec.commit_interval().as_duration(),
+        interval: settings.spec.batch_interval(),
         settings: settings.clone(),
         start_ns,
         early_end: shutdown.early_end.clone(),
@@ -144,13 +144,14 @@ pub(crate) async fn produce<S: Sender>(
         stop: stop.clone(),
         batches: batch_sender,
         committing: sender.backpressure(),
-        has_collided: sender.collision_flag(),
     };
+    let mut batcher = pacer.batcher();
+    sender.attach(&mut batcher);
     let pacer = spawn_blocking(move || {
         if S::LINGERS {
-            pacer.run_eagerly()
+            pacer.run_eagerly(batcher)
         } else {
-            pacer.run()
+            pacer.run(batcher)
         }
     });
 

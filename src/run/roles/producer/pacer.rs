@@ -5,8 +5,6 @@
 //! become due, and records the delay as `send_delay`. Messages that became due during a pause are
 //! handed over right after it, and keep their original due times.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
@@ -16,6 +14,7 @@ use super::cutter::{Content, CutPolicy, Cutter, QueueClosed};
 use super::timeline::Timeline;
 use crate::base::measure::{Latencies, Repeats};
 use crate::run::roles::bench_link::EarlyEnd;
+use crate::spec::GroupCommit;
 use crate::spec::settings::ProducerSettings;
 use crate::spec::workload::{Arrivals, Schedule, Share};
 use crate::transport::{Batch, Batcher, Cadence};
@@ -45,8 +44,6 @@ pub(super) struct Pacer {
     /// committed (with group commit: uploaded). A batch that isn't full is closed only once this
     /// count includes all earlier batches.
     pub committing: watch::Receiver<u64>,
-    /// Set when a commit has lost the race for a version to another writer.
-    pub has_collided: Arc<AtomicBool>,
 }
 
 /// The statistics of a pacer that has finished.
@@ -63,26 +60,31 @@ pub(super) struct Paced {
 }
 
 impl Pacer {
+    /// An empty batcher for this pacer's messages.
+    pub(super) fn batcher(&self) -> Batcher {
+        let max_bytes = self.settings.max_batch_bytes;
+        Batcher::new(self.content.batch(), self.first_cadence(), max_bytes)
+    }
+
     /// Hands messages over until the schedule is complete, its grace period is over, the pacer is
     /// stopped, or the queue takes no more batches.
-    pub(super) fn run(self) -> Paced {
-        self.run_with(CutPolicy::EachInterval)
+    pub(super) fn run(self, batcher: Batcher) -> Paced {
+        self.run_with(batcher, CutPolicy::EachInterval)
     }
 
     /// Like [`run`](Self::run), but no message waits for the end of a commit interval.
-    pub(super) fn run_eagerly(mut self) -> Paced {
+    pub(super) fn run_eagerly(mut self, mut batcher: Batcher) -> Paced {
         self.interval = Duration::from_nanos(EAGER_TICK_NS);
-        self.run_with(CutPolicy::Eager)
+        batcher.cadence = self.first_cadence();
+        self.run_with(batcher, CutPolicy::Eager)
     }
 
-    fn run_with(self, policy: CutPolicy) -> Paced {
+    fn run_with(self, batcher: Batcher, policy: CutPolicy) -> Paced {
         let interval_ns = self.interval_ns();
-        let ahead_ns = self.first_interval_ahead_ns();
-        let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), interval_ns);
-        let mut cutter = self.cutter(cadence, policy);
+        let ahead_ns = self.start_ns - batcher.cadence.start_ns();
+        let mut cutter = self.cutter(batcher, policy);
         let stop = self.stop.clone();
-        let takes_turns =
-            !self.settings.spec.has_group_commit() && ahead_ns > 0 && self.shares_schedule();
+        let takes_turns = !self.is_in_group() && ahead_ns > 0 && self.shares_schedule();
 
         wait_until(self.start_ns, &stop);
         let mut is_sparse = false;
@@ -129,19 +131,25 @@ impl Pacer {
         self.interval.as_nanos() as u64
     }
 
-    /// How long before the start of the schedule the first commit interval begins. With group
-    /// commit, this aligns the intervals of all producers. Otherwise it staggers them, so that the
-    /// producers commit in turns.
-    fn first_interval_ahead_ns(&self) -> u64 {
+    /// Whether the producer takes part in group commit from the start.
+    fn is_in_group(&self) -> bool {
+        self.settings.spec.group_commit() == GroupCommit::On
+    }
+
+    /// The commit intervals until the producer joins a group by itself. Those of producers that
+    /// share a schedule are staggered, so that they commit in turns.
+    fn first_cadence(&self) -> Cadence {
         let interval_ns = self.interval_ns();
-        if self.settings.spec.has_group_commit() {
-            let anchor = &self.settings.anchor;
-            return Cadence::into_shared_interval_ns(anchor, self.start_ns, interval_ns);
+        if self.is_in_group() {
+            return Cadence::of_group(&self.settings.anchor, self.start_ns, interval_ns);
         }
-        match &self.settings.schedule {
+        let ahead_ns = match &self.settings.schedule {
             Schedule::Paced { share, .. } => share.commit_offset_ns(interval_ns),
             Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
-        }
+        };
+        let mut cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), interval_ns);
+        cadence.is_fixed = self.shares_schedule();
+        cadence
     }
 
     /// Whether other producers send parts of the same schedule.
@@ -152,15 +160,7 @@ impl Pacer {
         }
     }
 
-    fn cutter(&self, cadence: Cadence, policy: CutPolicy) -> Cutter {
-        let mut batcher =
-            Batcher::new(self.content.batch(), cadence, self.settings.max_batch_bytes);
-        // After a commit conflict, the batcher shifts the phase of its intervals. That stays
-        // disabled for producers that share a schedule, because their phases are staggered on
-        // purpose.
-        if !self.shares_schedule() {
-            batcher.has_collided = self.has_collided.clone();
-        }
+    fn cutter(&self, batcher: Batcher, policy: CutPolicy) -> Cutter {
         Cutter {
             batcher,
             handed_over_us: 0,
@@ -343,13 +343,13 @@ mod tests {
             batches,
             // Pretend that every batch is already being committed, so that none is held up.
             committing: watch::channel(u64::MAX).1,
-            has_collided: Arc::default(),
         };
         (pacer, stop)
     }
 
     fn start(pacer: Pacer) -> tokio::task::JoinHandle<Paced> {
-        s3mq_seam::spawn_blocking(move || pacer.run())
+        let batcher = pacer.batcher();
+        s3mq_seam::spawn_blocking(move || pacer.run(batcher))
     }
 
     #[s3mq_testkit::test]
@@ -420,21 +420,10 @@ mod tests {
                 share: share.parse().unwrap(),
             };
             let (pacer, _stop) = pacer(schedule, 10, sender);
-            let has_collided = Arc::new(AtomicBool::new(true));
 
-            start(Pacer {
-                has_collided: has_collided.clone(),
-                ..pacer
-            })
-            .await
-            .unwrap();
+            let is_fixed = pacer.batcher().cadence.is_fixed;
 
-            // The batcher clears the flag when it moves the intervals.
-            assert_eq!(
-                has_collided.load(std::sync::atomic::Ordering::Relaxed),
-                !moves,
-                "{arrival:?} {share:?}"
-            );
+            assert_eq!(is_fixed, !moves, "{arrival:?} {share:?}");
         }
     }
 

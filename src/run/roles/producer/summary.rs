@@ -43,6 +43,7 @@ impl FinishedRun {
             send_delay: times.send_delay.summary(),
             held_up_seconds: self.paced.held_up_ns as f64 / 1e9,
             files: appended.files,
+            grouped_files: appended.grouped_files,
             data_bytes: appended.data_bytes,
             file_bytes: appended.file_bytes,
             commits: appended.commits,

@@ -44,7 +44,7 @@ pub enum StartAt {
 /// A [`StartAt`] that was resolved against a table's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ResolvedStart {
+pub(crate) struct ResolvedStart {
     /// Where to open the table.
     pub start: Start,
     /// Set if the log doesn't go back to the requested time. `start` is [`Start::Earliest`] then.
@@ -54,7 +54,7 @@ pub struct ResolvedStart {
 /// The oldest version of a log that doesn't go back to the requested time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct BeforeOldest {
+pub(crate) struct BeforeOldest {
     /// The version's number; 0 unless earlier versions were removed.
     pub version: u64,
     /// When the version was committed.

@@ -2,7 +2,7 @@
 //!
 //! A producer is *steady* if it has closed a batch at the end of nearly every interval. A steady
 //! producer that has rivals names its interval in its log entries. It joins once the log shows so
-//! many steady rivals with the same interval that [`group_commit_pays`].
+//! many steady rivals with the same interval that [`GroupRule::pays`].
 //!
 //! A member leaves if it is no longer steady, if its commits are shared by too few producers, if its
 //! LISTs fail or are slow, or if its leaders are late although the store is quick. It then has to be
@@ -18,6 +18,7 @@ use s3mq_seam::random;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::data::batch::Batch;
 use crate::log::entry::{Entry, ProducerEpoch};
 use crate::produce::cadence::Cadence;
 
@@ -56,18 +57,41 @@ const PUTS_OF_PATIENCE: u32 = 3;
 /// A member waits for at least this share of its interval, which its messages hardly notice.
 const MIN_PATIENCE_FRACTION: f64 = 0.05;
 
-/// Whether group commit is worthwhile for this many producers on one table.
-///
-/// With P producers, group commit costs P + 2 PUTs and LISTs per interval instead of 2 P, which is
-/// a quarter less for four producers. The drawback is that each producer waits for the slowest one.
-/// Two or three producers therefore gain only if the time between their separate commits would be
-/// shorter than a slow conditional PUT on S3.
-pub fn group_commit_pays(producers: usize, commit_interval: Duration) -> bool {
-    const SLOW_PUT: Duration = Duration::from_millis(100);
-    match producers {
-        0 | 1 => false,
-        2 | 3 => commit_interval / (producers as u32) < SLOW_PUT,
-        _ => true,
+/// What producers choose in the long run, for those who have to predict it.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupRule;
+
+impl GroupRule {
+    /// Whether group commit is worthwhile for this many steady producers on one table.
+    ///
+    /// With P producers, group commit costs P + 2 PUTs and LISTs per interval instead of 2 P, which
+    /// is a quarter less for four producers. The drawback is that each producer waits for the
+    /// slowest one. Two or three producers therefore gain only if the time between their separate
+    /// commits would be shorter than a slow conditional PUT on S3.
+    pub fn pays(producers: usize, commit_interval: Duration) -> bool {
+        const SLOW_PUT: Duration = Duration::from_millis(100);
+        match producers {
+            0 | 1 => false,
+            2 | 3 => commit_interval / (producers as u32) < SLOW_PUT,
+            _ => true,
+        }
+    }
+
+    /// Whether a producer is mostly steady if this share of its intervals is empty or has a full
+    /// batch. Its strikes then settle nearer to the limit for joining than to that for leaving.
+    pub fn is_steady(irregular_share: f64) -> bool {
+        let strikes = irregular_share / (1.0 - STRIKE_DECAY);
+        strikes < (MAX_STRIKES_TO_JOIN * MAX_STRIKES_TO_STAY).sqrt()
+    }
+
+    /// The time after which steady producers that began together have joined, and have committed
+    /// what had piled up.
+    pub fn time_to_join(commit_interval: Duration) -> Duration {
+        // The first batch, the rivals' entries, and the change to the group's intervals.
+        const OTHER_INTERVALS: f64 = 4.5;
+        // Until they have joined, the producers race for each version.
+        const RACING: Duration = Duration::from_secs(2);
+        commit_interval.mul_f64(STEADY_INTERVALS + OTHER_INTERVALS) + RACING
     }
 }
 
@@ -105,14 +129,6 @@ struct Pace {
     since: Instant,
     until: Instant,
     strikes: f64,
-}
-
-/// Why a batch was closed.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Closed {
-    OnTime,
-    /// It was full or flushed, or its producer is closed.
-    Early,
 }
 
 /// How a member's files were committed.
@@ -202,16 +218,15 @@ impl Membership {
     pub(crate) fn new_cadence(&self) -> Cadence {
         let now_ns = monotonic_ns();
         let interval_ns = self.interval.as_nanos() as u64;
-        let passed_ns = if self.is_member() {
-            Cadence::into_shared_interval_ns(&self.anchor, now_ns, interval_ns)
-        } else {
-            (interval_ns as f64 * random::fraction()) as u64
-        };
+        if self.is_member() {
+            return Cadence::of_group(&self.anchor, now_ns, interval_ns);
+        }
+        let passed_ns = (interval_ns as f64 * random::fraction()) as u64;
         Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns)
     }
 
     /// Notes a batch that was closed just now.
-    pub(crate) fn batch_closed(&self, closed: Closed) {
+    pub(crate) fn batch_closed(&self, batch: &Batch) {
         let now = Instant::now();
         let state = &mut *self.state.lock();
         let pace = state.pace.get_or_insert(Pace::beginning_at(now));
@@ -220,7 +235,7 @@ impl Membership {
         pace.until = now;
         pace.strikes *= STRIKE_DECAY;
         pace.strikes += missed_intervals.min(MAX_STRIKES_OF_GAP);
-        if closed == Closed::Early {
+        if batch.is_early {
             pace.strikes += 1.0;
         }
 
@@ -266,7 +281,7 @@ impl Membership {
         state.doubt *= DOUBT_DECAY;
         if commit.is_leader_late {
             state.doubt += 2.0;
-        } else if group_commit_pays(commit.producers, self.interval) {
+        } else if GroupRule::pays(commit.producers, self.interval) {
             state.group_size = commit.producers;
             state.paying_commits = state.paying_commits.saturating_add(1);
         } else {
@@ -304,8 +319,7 @@ impl Membership {
         let rivals = &mut state.steady_rivals;
         rivals.retain(|_, seen| self.intervals_in(now - *seen) < RIVAL_INTERVALS);
         let producers = rivals.len() + 1;
-        if state.is_member || !self.is_steady(state) || !group_commit_pays(producers, self.interval)
-        {
+        if state.is_member || !self.is_steady(state) || !GroupRule::pays(producers, self.interval) {
             return;
         }
         tracing::debug!(producers, "joining group commit");

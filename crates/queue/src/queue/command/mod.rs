@@ -1,61 +1,56 @@
 //! What the `s3mq` command needs beyond the documented API: stamps and counts for the bench, and
 //! the calls that administer tables and stores. Any release may change it.
 
+mod consumers;
 mod deltalake_client;
 mod ended_streams;
 mod errors;
-mod roles;
+mod monitor;
 mod stores;
 mod subscriptions;
 mod tables;
 mod test_tables;
 
 pub use self::deltalake_client::{DELTALAKE_MAX_BATCH_BYTES, DeltalakeConsumer, DeltalakeProducer};
-pub use self::ended_streams::EndedStreams;
 pub use self::errors::Problem;
-pub use self::roles::MakeCheckpoint;
 pub use self::stores::{
     CheckedStore, check_before_cleanup, check_conditions, check_if_match, check_store, connect,
     ensure_bucket, measure_round_trips,
 };
-pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::preflight::SharedPreflight;
 pub use super::producer::{PacedProducer, Unconfirmed};
+pub use super::producer_builder::MakeCheckpoint;
 pub use crate::backup::{BackupDestination, BackupProgress, CopiedTable};
 pub use crate::consume::discovery::Poll;
-pub use crate::consume::options::{ConsumerOptions, Start};
-pub use crate::consume::received::{BatchPart, LostFile, Received, ReceivedBatch};
-pub use crate::consume::start_at::{BeforeOldest, ResolvedStart};
-pub use crate::consume::tail::IDLE_LIST_INTERVAL;
+pub use crate::consume::received::LostFile;
 pub use crate::data::batch::Batch;
 pub use crate::data::columns::OptionalColumn;
 pub use crate::data::parquet_file::DataFormat;
 pub use crate::data::stamps::{ProducerStamps, Stamps};
-pub use crate::error::{Foreign, Obstacle};
+pub use crate::error::Foreign;
 pub use crate::lease::Lease;
-pub use crate::log::entry::{EndOfStream, Origin, ProducerEpoch};
+pub use crate::log::entry::{EndOfStream, ProducerEpoch};
 pub use crate::log::lake::Discovery;
-pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
 pub use crate::produce::cadence::Cadence;
-pub use crate::produce::group_commit::membership::group_commit_pays;
-pub use crate::produce::notice::{Checkpoint, CheckpointOutcome, Notice};
-pub use crate::produce::options::ProducerOptions;
-pub use crate::produce::preload::{PreloadOptions, Preloaded, Writers};
+pub use crate::produce::group_commit::membership::GroupRule;
+pub use crate::produce::notice::{CheckpointOutcome, Notice};
+pub use crate::produce::preload::PreloadOptions;
 pub use crate::produce::progress::Appended;
 pub use crate::retention::RetentionOptions;
-pub use crate::retention::preview::{RoundEffects, RoundPreview};
+pub use crate::retention::preview::RoundEffects;
 pub use crate::storage::allow_wide_windows;
-pub use crate::subscription::{
-    Activity, Delivery, Messages, SubscriptionHandle, SubscriptionOptions, SubscriptionStats,
-};
+pub use crate::subscription::{Activity, SubscriptionStats};
 pub use crate::table::checkpoint::{CheckpointCost, CheckpointOptions};
-pub use crate::table::summary::{CommitSummary, FileTotals, QueueSummary, RoundSummary};
+pub use crate::table::summary::{CommitSummary, FileTotals, QueueSummary};
 pub use deltalake_core::crate_version as deltalake_version;
+
+/// What a consumer that measures receives.
+pub type Received = crate::consume::received::Received<crate::MessageBatch>;
 
 /// The page and the metrics with which the roles of a bench answer Prometheus.
 pub mod prometheus {
-    pub use crate::queue::prometheus::{Kind, Metric, Page, catalog, with_label};
+    pub use crate::queue::prometheus::{Metric, Page, catalog};
 }
 
 /// How text from a user is read, and repeated in messages.

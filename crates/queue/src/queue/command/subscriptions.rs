@@ -1,101 +1,58 @@
-//! Subscriptions with several handlers in one process, and their state as `s3mq stats` shows it.
+//! What a subscription's consumer needs beyond the documented calls, if it measures: the limits that
+//! a bench can vary, and the progress by which it knows when to end.
 
-use std::ops::Deref;
-use std::sync::Arc;
-
-use super::SubscriptionOptions;
-use crate::queue::{Error, Queue, name_of};
-use crate::subscription::{
-    Delivery, Dispatcher, Messages, Receiver, Subscription, SubscriptionHandle,
-    SubscriptionMonitor, SubscriptionStats,
+use crate::queue::{
+    ConsumerBuilder, Error, QueueSubscription, SubscriptionBuilder, SubscriptionControl,
 };
-use crate::subscription_spec::SubscriptionName;
+use crate::subscription::Activity;
 
 #[doc(hidden)]
-impl Queue {
-    /// Opens a consumer of the named subscription. Creates the subscription if it doesn't exist.
-    pub async fn subscription_with(
-        &self,
-        name: SubscriptionName,
-        settings: SubscriptionOptions,
-    ) -> Result<OpenSubscription, Error> {
-        let subscription = Subscription::open(&self.lake, name, settings).await?;
-        Ok(OpenSubscription(subscription))
+impl SubscriptionBuilder {
+    /// Takes all options for reading the table from the builder of a consumer.
+    pub fn reading(mut self, reading: ConsumerBuilder) -> Self {
+        self.reading = reading;
+        self
     }
 
-    /// Like [`Self::subscription_with`]. A `failover` consumer calls `on_standby` each time it
-    /// finds that another consumer holds the lease.
-    pub async fn subscription_or_standby(
-        &self,
-        name: SubscriptionName,
-        settings: SubscriptionOptions,
-        on_standby: impl Fn() + Sync,
-    ) -> Result<OpenSubscription, Error> {
-        let opening = Subscription::open_or_stand_by(&self.lake, name, settings, &on_standby);
-        Ok(OpenSubscription(opening.await?))
+    /// The limit on gaps between acknowledged messages. Above it, no new messages are delivered.
+    pub fn max_ack_holes(mut self, holes: usize) -> Self {
+        self.options.max_ack_holes = holes;
+        self
     }
 
-    /// Creates a monitor of a subscription. Sends no request.
-    pub fn monitor(&self, subscription: &str) -> Result<Monitor, Error> {
-        let name = name_of(subscription)?;
-        Ok(Monitor(SubscriptionMonitor::new(&self.lake, name)))
+    /// The most messages and bytes in one batch. A larger message is delivered alone.
+    pub fn max_delivery(mut self, messages: usize, bytes: usize) -> Self {
+        self.options.max_entries = messages;
+        self.options.max_read_bytes = bytes;
+        self
     }
 }
 
-/// An open consumer of a subscription that isn't dispatching messages at the moment.
-#[derive(Debug)]
-pub struct OpenSubscription(Subscription);
-
-impl Deref for OpenSubscription {
-    type Target = SubscriptionHandle;
-
-    fn deref(&self) -> &SubscriptionHandle {
-        &self.0
-    }
-}
-
-impl OpenSubscription {
-    /// Returns the handle that this consumer shares with its handlers.
-    pub fn handle(&self) -> Arc<SubscriptionHandle> {
-        self.0.handle()
-    }
-
-    /// Waits for the next messages, and returns at most `max`. Cancel safe.
-    pub async fn receive(&mut self, max: usize) -> Result<Delivery, Error> {
-        Ok(self.0.receive(max).await?)
-    }
-
-    /// Dispatches messages to an inbox of `inbox_size` messages for each handler.
-    pub fn dispatch(self, handlers: usize, inbox_size: usize) -> (Dispatch, Vec<Inbox>) {
-        let handle = self.handle();
-        let (dispatcher, receivers) = self.0.dispatch(handlers, inbox_size);
-        let inboxes = receivers.into_iter().map(Inbox).collect();
-        (Dispatch { dispatcher, handle }, inboxes)
-    }
-
-    /// Saves all acknowledgements, and releases the subscription's lease.
-    pub async fn close(self) -> Result<(), Error> {
-        Ok(self.0.close().await?)
-    }
-
+#[doc(hidden)]
+impl QueueSubscription {
     /// Like [`close`](Self::close), but also resets the count of ended streams, so that the next
     /// consumer waits for new streams to end. Call it once all producers have ended their streams.
     pub async fn finish(self) -> Result<(), Error> {
-        Ok(self.0.finish().await?)
+        self.control().handle.forget_ended_streams();
+        self.close().await
     }
 }
 
-/// The task that fills the inboxes.
-#[derive(Debug)]
-pub struct Dispatch {
-    dispatcher: Dispatcher,
-    handle: Arc<SubscriptionHandle>,
-}
+#[doc(hidden)]
+impl SubscriptionControl {
+    /// The cost of this call grows with the number of refused messages.
+    pub fn activity(&self) -> Activity {
+        self.handle.activity()
+    }
 
-impl Dispatch {
-    /// Whether a stream has ended, and consumers have acknowledged everything in the table.
-    pub async fn has_drained(&self) -> Result<bool, Error> {
-        Ok(self.handle.has_drained().await?)
+    /// How many messages this consumer has acknowledged.
+    pub fn acknowledged_messages(&self) -> u64 {
+        self.handle.acknowledged_messages()
+    }
+
+    /// Whether this consumer is assigned no messages, and waits to take over from another consumer.
+    pub fn is_standby(&self) -> bool {
+        self.handle.is_standby()
     }
 
     /// The latest version in which this consumer has found messages, for itself or for others.
@@ -103,53 +60,13 @@ impl Dispatch {
         self.handle.last_version_with_data()
     }
 
-    /// Stops the task, or returns the error that has stopped it.
-    pub async fn end(self) -> Result<OpenSubscription, Error> {
-        Ok(OpenSubscription(self.dispatcher.end().await?))
-    }
-}
-
-/// The messages that wait for one handler.
-#[derive(Debug)]
-pub struct Inbox(Receiver);
-
-impl Deref for Inbox {
-    type Target = SubscriptionHandle;
-
-    fn deref(&self) -> &SubscriptionHandle {
-        &self.0
-    }
-}
-
-impl Inbox {
-    /// Waits for the next messages, and returns at most `max`. Cancel safe.
-    pub async fn receive(&mut self, max: usize) -> Result<Delivery, Error> {
-        Ok(self.0.receive(max).await?)
+    /// How many streams have ended since a consumer last finished.
+    pub fn ended_streams(&self) -> u64 {
+        self.handle.ended_streams()
     }
 
-    /// Undoes the delivery of these messages, before the consumer closes.
-    pub fn take_back(&self, messages: &Messages) {
-        self.0.undo_delivery(messages);
-    }
-
-    /// The number of further messages that the dispatcher may send to this inbox.
-    pub fn permits(&self) -> usize {
-        self.0.permits()
-    }
-}
-
-/// Reads a subscription's statistics repeatedly. Each call reads only the changes since the last.
-#[derive(Debug)]
-pub struct Monitor(SubscriptionMonitor);
-
-impl Monitor {
-    /// The subscription's state now. Fails if one of its objects is damaged.
-    pub async fn stats(&mut self) -> Result<SubscriptionStats, Error> {
-        Ok(self.0.checked_stats().await?)
-    }
-
-    /// How many committed messages aren't acknowledged.
-    pub async fn backlog(&mut self) -> Result<u64, Error> {
-        Ok(self.0.backlog().await?)
+    /// Whether a stream has ended, and consumers have acknowledged everything in the table.
+    pub async fn has_drained(&self) -> Result<bool, Error> {
+        Ok(self.handle.has_drained().await?)
     }
 }

@@ -3,11 +3,10 @@
 use futures::future::BoxFuture;
 
 use crate::backup::{BackupDestination, CopiedTable, Report, back_up};
-use crate::consume::start_at::{ResolvedStart, StartAt};
 use crate::error::Foreign;
 use crate::lease::Lease;
 use crate::log::lake::{Discovery, Lake};
-use crate::produce::preload::{PreloadOptions, Preloaded, Writers, preload};
+use crate::produce::preload::{PreloadOptions, Preloaded, preload};
 use crate::queue::preflight::{Preflights, SharedPreflight};
 use crate::queue::{Error, Queue};
 use crate::retention::preview::{RoundEffects, RoundPreview, held_back, preview};
@@ -79,21 +78,15 @@ impl Queue {
         Ok(self.lake.oldest_version().await?.is_some())
     }
 
-    /// Finds the version for `start`. A time or an age needs a search of the log.
-    pub async fn locate(&self, start: StartAt) -> Result<ResolvedStart, Error> {
-        Ok(start.locate(&self.lake).await?)
-    }
-
-    /// Adds versions that look like those of `writers`. `message` supplies each version's message,
+    /// Adds versions that look like those of producers. `message` supplies each version's message,
     /// or `None` to stop. `report` gets the number of versions so far.
     pub async fn preload(
         &self,
         options: PreloadOptions,
-        writers: Writers,
         message: impl FnMut() -> Option<Vec<u8>>,
         report: impl FnMut(u64),
     ) -> Result<Preloaded, Error> {
-        Ok(preload(&self.lake, options, writers, message, report).await?)
+        Ok(preload(&self.lake, options, message, report).await?)
     }
 
     /// Makes the checkpoint of an existing version, and returns the requests that it took.

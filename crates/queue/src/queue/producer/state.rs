@@ -13,7 +13,6 @@ use super::{Confirmation, Epochs, Error, MessageCounts, Rules};
 use crate::data::batch::Batch;
 use crate::produce::batcher::Batcher;
 use crate::produce::cadence::Cadence;
-use crate::produce::group_commit::membership::Closed;
 use crate::produce::shared_batch::SharedBatch;
 use crate::storage::Freezes;
 
@@ -52,17 +51,16 @@ impl State {
     pub(super) fn new(rules: &Rules, epochs: &Epochs) -> Self {
         let now_ns = monotonic_ns();
         let interval_ns = rules.interval.as_nanos() as u64;
-        // With group commit, all producers align their commit intervals, so this producer starts
-        // partway through an interval.
-        let passed_ns = if rules.is_in_group {
-            Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns)
+        let cadence = if rules.is_in_group {
+            Cadence::of_group(&rules.anchor, now_ns, interval_ns)
         } else {
-            0
+            Cadence::new(now_ns, interval_ns)
         };
-        let cadence = Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns);
         let batch = Batch::new(rules.schema.as_ref());
+        let mut batcher = Batcher::new(batch, cadence, rules.max_batch_bytes);
+        batcher.membership.clone_from(&epochs.options.membership);
         Self {
-            batcher: Batcher::new(batch, cadence, rules.max_batch_bytes),
+            batcher,
             grouping: epochs.options.membership.clone().map(Grouping::new),
             outcome: Outcome::default(),
             opened_at: Duration::ZERO,
@@ -114,14 +112,7 @@ impl State {
         if self.is_urgent || self.is_closed {
             return true;
         }
-        let now_ns = monotonic_ns();
-        if let Some(grouping) = &self.grouping
-            && is_held_up
-            && now_ns >= self.batcher.cadence.boundary_ns()
-        {
-            grouping.membership.batch_held_up();
-        }
-        self.batcher.is_due(now_ns, is_held_up)
+        self.batcher.is_due(monotonic_ns(), is_held_up)
     }
 
     /// Keeps the pending messages from waiting for the leader of a group that the producer has
@@ -143,18 +134,22 @@ impl State {
     }
 
     pub(super) fn close_batch(&mut self) {
-        if let Some(grouping) = &mut self.grouping {
-            let closed = if self.is_urgent || self.is_closed {
-                Closed::Early
-            } else {
-                Closed::OnTime
-            };
-            grouping.closing(&mut self.batcher, closed, &self.outcome);
-        }
+        let batch = if self.is_urgent || self.is_closed {
+            self.batcher.close_early()
+        } else {
+            self.batcher.close()
+        };
         self.is_urgent = false;
-        let batch = self.batcher.close();
-        let now = self.running_time();
         let outcome = std::mem::take(&mut self.outcome);
+        self.push_closed(batch, outcome);
+    }
+
+    /// Queues a closed batch for the producer's task.
+    pub(super) fn push_closed(&mut self, batch: Batch, outcome: Outcome) {
+        if let Some(grouping) = &mut self.grouping {
+            grouping.closed(&batch, &outcome);
+        }
+        let now = self.running_time();
         self.closed.push(batch, outcome, now);
     }
 

@@ -142,11 +142,7 @@ impl Shared {
     /// Appends batches until the producer is closed or the epoch fails.
     async fn append_all(&self, mut producer: Producer) -> Result<(), CoreError> {
         let far_enough = Cadence::progress(&producer, self.rules.interval, self.rules.is_in_group);
-        // After a commit conflict, a producer shifts the phase of its commit interval. With group
-        // commit it must not, since the group's intervals have to stay aligned.
-        if !self.rules.is_in_group {
-            self.state.lock().batcher.has_collided = producer.collision_flag();
-        }
+        self.state.lock().batcher.has_collided = producer.collision_flag();
         self.state.lock().closed.offered_until = producer.offered_until();
         let _ = self.epoch.started.set(StartedEpoch {
             epoch: producer.epoch(),

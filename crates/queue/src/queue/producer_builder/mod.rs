@@ -1,5 +1,6 @@
 //! The options of a producer.
 
+mod measuring;
 mod table;
 
 use std::sync::Arc;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use s3mq_rows::Schema;
 
+pub use self::measuring::MakeCheckpoint;
 use self::table::FoundTable;
 use super::producer::{Epochs, QueueProducer, Rules};
 use super::{Error, ErrorKind, Queue, check_duration};
@@ -20,7 +22,7 @@ use crate::produce::options::ProducerOptions;
 use crate::produce::patience::CloseDeadline;
 use crate::produce::progress::LogTip;
 use crate::retention::{RetentionOptions, RetentionTask};
-use crate::table::access::is_append_only;
+use crate::table::access::{check_columns, is_append_only};
 use crate::table::open::OpenedTable;
 use crate::table::ownership::{IfForeign, check_writable};
 
@@ -31,7 +33,7 @@ pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
 /// How long closing waits for a checkpoint or a round of retention.
 const CLOSING_PATIENCE: Duration = Duration::from_secs(30);
 
-/// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
+/// The options of a [`QueueProducer`]. Their defaults are also those of `s3mq bench`.
 ///
 /// ```no_run
 /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -49,7 +51,7 @@ const CLOSING_PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ProducerBuilder {
-    queue: Queue,
+    pub(super) queue: Queue,
     pub(crate) options: ProducerOptions,
     commit_interval: Duration,
     /// `None` lets the producer choose.
@@ -288,14 +290,19 @@ impl ProducerBuilder {
     /// Opens the producer, and creates the table if there is none.
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
+        let table = self.open_writable().await?;
+        Ok(self.start(table, CLOSING_PATIENCE))
+    }
 
+    /// Starts the producer, whose closing waits this long for a checkpoint or a round of retention.
+    fn start(self, table: WritableTable, closing_patience: Duration) -> QueueProducer {
         let WritableTable {
             lake,
             opened,
             mut options,
-        } = self.open_writable().await?;
+        } = table;
         let interval = self.commit_interval.max(Cadence::MIN_INTERVAL);
-        let patience = CloseDeadline::new(CLOSING_PATIENCE);
+        let patience = CloseDeadline::new(closing_patience);
         let is_in_group = self.group_commit == Some(true);
         options.group_commit = is_in_group.then_some(interval);
         if self.group_commit.is_none() && interval > Cadence::MIN_INTERVAL {
@@ -324,12 +331,7 @@ impl ProducerBuilder {
             options,
             tip: LogTip::from(&opened),
         };
-        Ok(QueueProducer::start(
-            epochs,
-            rules,
-            rounds,
-            &self.queue.registry,
-        ))
+        QueueProducer::start(epochs, rules, rounds, &self.queue.registry)
     }
 
     /// Opens or creates the table, and checks it against the options.
@@ -342,6 +344,8 @@ impl ProducerBuilder {
         if self.keys == Some(true) && !has_keys {
             return Err(Error::no_keys(&lake));
         }
+
+        check_columns(&lake, &opened.metadata, &self.options.columns)?;
 
         let mut options = self.options.clone();
         options.schema = schema;

@@ -18,6 +18,7 @@ use crate::table::add_columns::{try_commit_schema, with_columns};
 use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::{OpenedTable, open, open_if_there};
+use crate::table::open_to_append::refuse_real_queue;
 use crate::table::ownership::{IfForeign, check_writable};
 use crate::table::schema::has_rows;
 use crate::table::unsupported::Unsupported;
@@ -84,6 +85,7 @@ impl ProducerBuilder {
                 .map_err(|reason| Access::Write.refused(lake, reason))?;
             Access::to_write(schema.as_ref()).check(lake, Some(protocol), Some(metadata))?;
             check_writable(lake, protocol, metadata, self.if_foreign()).await?;
+            refuse_real_queue(lake, &opened, self.if_foreign())?;
             if self.retention.is_some() {
                 check_expirable(lake, &opened).await?;
             }
@@ -98,10 +100,13 @@ impl ProducerBuilder {
     /// Creates the table if there is none. If the options don't describe a valid new table, this
     /// fails only when no table exists, because they may still fit an existing table.
     async fn create_table_if_absent(&self, lake: &Lake) -> Result<(), Error> {
-        let key = [OptionalColumn::Key.described()];
+        let mut columns = Vec::new();
+        if self.keys != Some(false) {
+            columns.push(OptionalColumn::Key.described());
+        }
+        columns.extend(self.options.columns.iter().map(|column| column.described()));
         let new = match (&self.schema, self.key.as_deref()) {
-            (None, None) if self.keys == Some(false) => Ok(NewTable::Bytes(&[])),
-            (None, None) => Ok(NewTable::Bytes(&key)),
+            (None, None) => Ok(NewTable::Bytes(&columns)),
             (None, Some(_)) => Err("a key column needs a schema".to_owned()),
             (Some(schema), key) => NewTable::rows(schema, key).map_err(|error| error.to_string()),
         };

@@ -126,7 +126,7 @@ pub const PERMITS: Metric = Metric {
 };
 
 pub const WAITED: Metric = Metric {
-    name: "s3mq_subscription_waited_seconds",
+    name: "s3mq_subscription_waited_seconds_total",
     kind: Total,
     help: "Total time that delivery has waited, by reason: for new messages (data), the store \
            (reads), a free handler (permits), a key or a backoff (keys), acknowledgements, or the \
@@ -140,7 +140,7 @@ pub const IS_ANSWERING: Metric = Metric {
 };
 
 pub const UNANSWERED: Metric = Metric {
-    name: "s3mq_store_unanswered_seconds",
+    name: "s3mq_store_unanswered_seconds_total",
     kind: Total,
     help: "Total time for which the store has not answered",
 };

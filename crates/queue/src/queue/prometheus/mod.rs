@@ -14,7 +14,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-pub use self::page::{Kind, Metric, Page, with_label};
+use self::page::with_label;
+pub use self::page::{Metric, Page};
 use super::{ConsumerMetrics, ProducerMetrics, Queue, StoreMetrics};
 use crate::log::lake::Lake;
 

@@ -6,8 +6,7 @@ use std::fmt;
 /// The type of a metric, which decides how values with the same labels are aggregated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// A cumulative sum. It is exported as a counter if its name ends in `_total`. Other totals
-    /// stay gauges, for compatibility with earlier releases.
+    /// A counter, whose name ends in `_total`.
     Total,
     /// A gauge whose values add up.
     Sum,
@@ -31,17 +30,26 @@ pub struct Metric {
 }
 
 impl Metric {
+    /// A metric of percentiles.
+    pub const fn summary(name: &'static str, help: &'static str) -> Self {
+        Self {
+            name,
+            kind: Kind::Summary,
+            help,
+        }
+    }
+
     fn prometheus_type(&self) -> &'static str {
         match self.kind {
             Kind::Summary => "summary",
-            Kind::Total if self.name.ends_with("_total") => "counter",
-            _ => "gauge",
+            Kind::Total => "counter",
+            Kind::Sum | Kind::Max | Kind::Min => "gauge",
         }
     }
 }
 
 /// Returns `labels` with one more label.
-pub fn with_label(labels: &str, name: &str, value: &str) -> String {
+pub(super) fn with_label(labels: &str, name: &str, value: &str) -> String {
     let value = value
         .replace('\\', r"\\")
         .replace('"', "\\\"")
@@ -61,6 +69,11 @@ impl Page {
     pub fn set(&mut self, metric: Metric, labels: &str, value: f64) {
         let series = self.values.entry(metric).or_default();
         series.insert(labels.to_owned(), value);
+    }
+
+    /// Like [`Self::set`], for a series with one label.
+    pub fn set_labelled(&mut self, metric: Metric, label: &str, text: &str, value: f64) {
+        self.set(metric, &with_label("", label, text), value);
     }
 
     /// Combines a value with the one that its series already has.

@@ -101,20 +101,6 @@ fn closing_saves_acknowledgements_although_dead_letters_fail() {
 }
 
 #[test]
-fn a_dispatcher_that_fails_saves_acknowledgements() {
-    each(async |world| {
-        let (dispatcher, receivers) = world
-            .acknowledge_some(&world.lake.clone())
-            .await
-            .dispatch(1, 10);
-        drop(receivers);
-        sleep(SECOND / 10).await;
-        dispatcher.end().await.unwrap_err();
-        assert_eq!(world.backlog().await, 3);
-    });
-}
-
-#[test]
 fn a_coordinator_that_can_not_list_its_members_ends() {
     each(async |world| {
         if world.subscription_type.has_members() {

@@ -240,7 +240,7 @@ fn opening_a_subscription_leaves_no_lease_wherever_it_is_cancelled() {
                     assert!(ms > 5);
                     return opened.unwrap().close().await.unwrap();
                 }
-                leases_released().await;
+                crate::lease::Lease::all_released().await;
                 assert_eq!(world.held_leases(), [""; 0], "after {ms} ms");
                 world
                     .bucket

@@ -405,8 +405,8 @@ fn an_inherited_backoff_does_not_overtake_an_earlier_message_of_its_key() {
 }
 
 #[test]
-fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
-    with_queue(0, async |queue, bucket| {
+fn a_backoff_moves_with_its_slot_to_another_member() {
+    with_queue(0, async |queue, _bucket| {
         send(&queue, &numbered(300)).await;
         let mut first = subscription(&queue, KeyShared).open().await.unwrap();
         first
@@ -416,23 +416,13 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
             .nack_after(30 * SECOND);
 
         let since = Instant::now();
-        let lake = table(&bucket).await.1;
-        let options = SubscriptionOptions {
-            subscription_type: KeyShared,
-            ..Default::default()
-        };
-        let second = Subscription::open(&lake, "s".parse().unwrap(), options)
-            .await
-            .unwrap();
-        let (_dispatcher, receivers) = second.dispatch(2, 10);
-        let handle = async |mut receiver: crate::subscription::Receiver| {
+        let mut second = subscription(&queue, KeyShared).open().await.unwrap();
+        let handling = async {
             let mut numbers = Vec::new();
-            while let Ok(delivery) = timeout(40 * SECOND, receiver.receive(3)).await {
-                if let Delivery::Messages(messages) = delivery.unwrap() {
-                    assert!(since.elapsed() >= 30 * SECOND);
-                    numbers.extend(messages.positions().map(|position| position.message));
-                    receiver.ack(&messages);
-                }
+            while let Some(message) = second.receive_timeout(40 * SECOND).await.unwrap() {
+                assert!(since.elapsed() >= 30 * SECOND);
+                numbers.push(message.position().message);
+                message.ack();
             }
             numbers
         };
@@ -440,10 +430,8 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
         let closing = sleep(10 * SECOND)
             .then(|()| first.close())
             .map(Result::unwrap);
-        let handling = futures::future::join_all(receivers.into_iter().map(handle));
-        let (numbers, ()) = tokio::join!(handling, closing);
+        let (mut numbers, ()) = tokio::join!(handling, closing);
 
-        let mut numbers = numbers.concat();
         numbers.sort_by_key(|number| number % 100);
         assert_eq!(
             numbers,

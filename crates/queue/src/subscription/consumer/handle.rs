@@ -1,7 +1,6 @@
 //! The handle through which a consumer and its handlers acknowledge messages, refuse them, and read
 //! statistics.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
@@ -17,18 +16,17 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::cursor::FailureKind;
 use crate::subscription::dead_letters::DeadLetters;
-use crate::subscription::delivery::QueueKind;
 use crate::subscription::directory;
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{LEASE_POLL, SlotOwner};
 
 /// The state that a consumer shares with its handlers.
 #[derive(Debug)]
-pub struct SubscriptionHandle {
+pub(crate) struct SubscriptionHandle {
     pub(super) owner: Arc<SlotOwner>,
     pub(crate) progress: Arc<Mutex<ConsumerProgress>>,
     pub(super) dead_letters: DeadLetters,
-    /// How many messages the waiting handlers ask for.
+    /// How many messages the program is waiting for.
     pub(super) permits: AtomicUsize,
     /// The latest version before the consumer took its lease; `None` if there was no table yet.
     pub(crate) latest_version: Option<u64>,
@@ -67,7 +65,7 @@ impl SubscriptionHandle {
     /// Acknowledges messages, and returns how many were not acknowledged before. The
     /// acknowledgement is saved after `ack_interval`, or by [`SubscriptionHandle::flush`]. From
     /// then on, the messages are not delivered again.
-    pub fn ack(&self, messages: &Messages) -> u64 {
+    pub(crate) fn ack(&self, messages: &Messages) -> u64 {
         let mut schedule = self.owner.schedule.lock();
         let new = schedule.ack(messages);
         if schedule.is_waiting {
@@ -80,7 +78,7 @@ impl SubscriptionHandle {
     /// Refuses messages (a negative acknowledgement). They are delivered again after `nack_delay`,
     /// or to the next consumer. With `max_redeliveries`, messages that were refused together come
     /// again in smaller batches.
-    pub fn nack(&self, messages: Messages) {
+    pub(crate) fn nack(&self, messages: Messages) {
         self.fail(FailureKind::Refused.of(&messages), messages, None);
     }
 
@@ -103,10 +101,10 @@ impl SubscriptionHandle {
         self.dead_letters.queue(runs, Some(reason));
     }
 
-    /// Decrements the delivery count of these messages, because the consumer is closing and the
-    /// application never got them.
-    pub(crate) fn undo_delivery(&self, messages: &Messages) {
-        self.owner.schedule.lock().undo_delivery(messages);
+    /// Undoes the delivery of messages that the application never got.
+    pub(crate) fn take_back(&self, messages: Messages) {
+        self.owner.schedule.lock().take_back(messages);
+        self.owner.changed.notify_one();
     }
 
     /// Saves all acknowledgements.
@@ -130,7 +128,7 @@ impl SubscriptionHandle {
     }
 
     /// The position before which this consumer has acknowledged all of its messages.
-    pub fn mark_delete_position(&self) -> Position {
+    pub(crate) fn mark_delete_position(&self) -> Position {
         self.owner.schedule.lock().mark_delete().unwrap_or_default()
     }
 
@@ -168,13 +166,18 @@ impl SubscriptionHandle {
     }
 
     /// Whether this consumer is assigned no messages, and waits to take over from another consumer.
-    pub fn is_standby(&self) -> bool {
+    pub(crate) fn is_standby(&self) -> bool {
         self.owner.schedule.lock().mark_delete().is_none()
     }
 
     /// How many streams have ended since a consumer last finished.
-    pub fn ended_streams(&self) -> u64 {
+    pub(crate) fn ended_streams(&self) -> u64 {
         self.owner.schedule.lock().ended.streams
+    }
+
+    /// Makes the next consumer count the ended streams from 0.
+    pub(crate) fn forget_ended_streams(&self) {
+        self.owner.schedule.lock().ended.is_counted = true;
     }
 
     pub(crate) fn last_version_with_data(&self) -> u64 {
@@ -209,16 +212,21 @@ impl SubscriptionHandle {
 
     /// How many messages this consumer has acknowledged. Cheap, unlike
     /// [`SubscriptionHandle::activity`].
-    pub fn acknowledged_messages(&self) -> u64 {
+    pub(crate) fn acknowledged_messages(&self) -> u64 {
         self.owner.schedule.lock().counts.acknowledged
     }
 
     /// Returns this consumer's cumulative statistics. The cost of this call grows with the number
     /// of refused messages, so don't call it for each message.
-    pub fn activity(&self) -> Activity {
+    pub(crate) fn activity(&self) -> Activity {
         let schedule = self.owner.schedule.lock();
         let (unacknowledged, awaiting_redelivery) = schedule.unacknowledged();
         let cursor_writes = self.owner.lease.writes();
+        let progress = self.progress.lock();
+        let waited = progress.waited().into_iter();
+        let waited_seconds = waited
+            .filter(|(_, time)| !time.is_zero())
+            .map(|(reason, time)| (reason, time.as_secs_f64()));
         Activity {
             acknowledged: schedule.counts.acknowledged,
             redelivered: schedule.counts.redelivered,
@@ -226,7 +234,8 @@ impl SubscriptionHandle {
             unacknowledged,
             awaiting_redelivery,
             cursor_writes,
-            ..self.progress.lock().activity.clone()
+            waited_seconds: waited_seconds.collect(),
+            ..progress.activity
         }
     }
 
@@ -249,29 +258,6 @@ impl SubscriptionHandle {
             all_permits: &self.permits,
             own_permits: permits,
         }
-    }
-
-    pub(super) fn has_waiting_handler(&self) -> bool {
-        self.permits.load(SeqCst) > 0
-    }
-
-    /// Takes the next messages from a handler's queue; `None` if the queue is empty. Adds to `left`
-    /// the number of messages that have left the queue, including skipped ones.
-    pub(super) async fn next(
-        &self,
-        queue: &mut VecDeque<Messages>,
-        max: usize,
-        left: &mut usize,
-    ) -> Result<Option<Messages>, CoreError> {
-        if queue.is_empty() {
-            return Ok(None);
-        }
-        self.wait_for_lease().await?;
-        Ok(self
-            .owner
-            .schedule
-            .lock()
-            .deliver(queue, QueueKind::Dispatched, max, left))
     }
 
     /// Waits until this consumer's lease is valid. An expired lease is not an error yet, since a

@@ -37,27 +37,16 @@ impl Subscription {
         name: SubscriptionName,
         options: SubscriptionOptions,
     ) -> BoxFuture<'_, Result<Self, CoreError>> {
-        Self::open_or_stand_by(lake, name, options, &|| {})
-    }
-
-    /// Like [`Self::open`]. A `failover` consumer calls `on_standby` each time it finds that
-    /// another consumer holds the lease.
-    pub(crate) fn open_or_stand_by<'a>(
-        lake: &'a Lake,
-        name: SubscriptionName,
-        options: SubscriptionOptions,
-        on_standby: &'a (dyn Fn() + Sync),
-    ) -> BoxFuture<'a, Result<Self, CoreError>> {
         Box::pin(async move {
             let lake = &lake.bound_to_one_table();
             let mut stored = StoredSubscription::read(lake, &name).await?;
             stored.delete_if_stale(lake, &name).await?;
-            Self::open_stored(lake, name, options, stored, on_standby).await
+            Self::open_stored(lake, name, options, stored, &|| {}).await
         })
     }
 
-    /// Like [`Self::open_or_stand_by`], for a subscription that was just read through `lake`, and
-    /// isn't stale.
+    /// Like [`Self::open`], for a subscription that was just read through `lake`, and isn't stale.
+    /// A `failover` consumer calls `on_standby` each time it finds that another holds the lease.
     pub(crate) fn open_stored<'a>(
         lake: &'a Lake,
         name: SubscriptionName,

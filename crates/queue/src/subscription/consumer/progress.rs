@@ -134,8 +134,8 @@ impl ConsumerProgress {
         self.waiting.map(|(reason, _)| reason)
     }
 
-    /// The time waited for each reason, for a consumer without a dispatcher. All remaining time
-    /// counts as `Permits`, since the handler was busy then.
+    /// The time waited for each reason. All remaining time counts as `Permits`, since the program
+    /// was busy then.
     pub(crate) fn waited(&self) -> BTreeMap<WaitReason, Duration> {
         let now = Instant::now();
         let mut waited = BTreeMap::new();

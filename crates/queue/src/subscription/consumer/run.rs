@@ -18,7 +18,7 @@ use super::table_reader::{TableEvent, TableReader};
 use crate::consume::follower::LogEvent;
 use crate::consume::received::Received;
 use crate::error::CoreError;
-use crate::subscription::delivery::{CloseReason, Delivery, DeliveryStep, QueueKind};
+use crate::subscription::delivery::{CloseReason, Delivery, DeliveryStep};
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{ChangeWatcher, Membership};
 
@@ -27,7 +27,7 @@ use crate::subscription::ownership::{ChangeWatcher, Membership};
 pub(crate) struct Subscription {
     pub(super) shared: Arc<SubscriptionHandle>,
     pub(super) table: TableReader,
-    /// Messages for the caller of [`Subscription::receive`].
+    /// Messages for the caller of [`Subscription::receive_ahead`].
     queue: VecDeque<Messages>,
     /// Whether messages have exceeded `max_redeliveries`, and may not be in the dead-letter table
     /// yet.
@@ -80,11 +80,14 @@ impl Subscription {
     }
 
     /// Waits for the next messages, and returns at most `max`. Cancel safe.
+    #[cfg(test)]
     pub(crate) async fn receive(&mut self, max: usize) -> Result<Delivery, CoreError> {
         self.receive_ahead(max, max).await
     }
 
-    /// Like `receive`, but buffers up to `ahead` messages at a time, so that their slots are
+    /// Waits for the next messages, and returns at most `max`. Cancel safe.
+    ///
+    /// Up to `ahead` messages are buffered at a time, so that their slots are
     /// checked only once. A message still counts as delivered only when it is returned. With
     /// `max_redeliveries`, no extra messages are buffered, since a delivery may then be counted as
     /// soon as it is dispatched.
@@ -136,18 +139,15 @@ impl Subscription {
                 schedule = self.shared.owner.schedule.lock();
             }
         }
-        schedule.deliver(&mut self.queue, QueueKind::Drained, max, &mut 0)
+        schedule.deliver(&mut self.queue, max)
     }
 
-    /// The next messages for any handler, at most `max`. Cancel safe.
+    /// The next messages for the buffer, at most `max`. Cancel safe.
     fn next_delivery(&mut self, max: usize) -> BoxFuture<'_, Result<Delivery, CoreError>> {
         Box::pin(self.next_delivery_unboxed(max))
     }
 
-    pub(super) async fn next_delivery_unboxed(
-        &mut self,
-        max: usize,
-    ) -> Result<Delivery, CoreError> {
+    async fn next_delivery_unboxed(&mut self, max: usize) -> Result<Delivery, CoreError> {
         let shared = self.shared.clone();
         let max = max.min(self.owner.options.max_entries);
         loop {
@@ -257,12 +257,7 @@ impl Subscription {
 
         let is_full = shared.owner.schedule.lock().is_full();
         let is_held_up = is_full || self.table.is_full();
-        let blocker = self.blocker();
-        if shared.has_waiting_handler() {
-            self.note_blocker(blocker);
-        } else {
-            self.note_blocker(None);
-        }
+        self.note_blocker(self.blocker());
 
         let reason = if is_held_up {
             WaitReason::Acknowledgements
@@ -398,22 +393,12 @@ impl Subscription {
     }
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
-        let refused = self.owner.schedule.lock().claim_refused_for_dead_letters();
-        let has_dead_letters = self.dead_letters.are_waiting() || !refused.is_empty();
-        if !has_dead_letters || self.owner.lease.is_over().is_some() {
+        if !self.dead_letters.are_waiting() || self.owner.lease.is_over().is_some() {
             return Ok(());
         }
         // Save the acknowledgements first, in case the dead-letter table fails or hangs.
         self.save().await?;
-        self.dead_letters.queue(refused, None);
         self.dead_letters.add_waiting().await
-    }
-
-    /// Like [`Subscription::close`], but also resets the count of ended streams for the next
-    /// consumer. Call it once all producers have ended their streams.
-    pub(crate) async fn finish(self) -> Result<(), CoreError> {
-        self.owner.schedule.lock().ended.is_counted = true;
-        self.close().await
     }
 }
 
@@ -443,9 +428,7 @@ impl Drop for WaitRecorder<'_> {
         }
         let activity = progress.end_wait();
         activity.waits += 1;
-        if !shared.has_waiting_handler() {
-            activity.waited(WaitReason::Permits, took);
-        } else if self.is_held_up {
+        if self.is_held_up {
             activity.waited(WaitReason::Acknowledgements, took);
         } else {
             let so_far = if table.is_fetching() {

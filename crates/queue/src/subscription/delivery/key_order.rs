@@ -56,17 +56,6 @@ pub(super) enum DeliveryTurn {
     AfterRefused,
 }
 
-/// Where messages wait while their turn is checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::subscription) enum QueueKind {
-    /// The queue is refilled only when it is empty, so its messages must let released ones go
-    /// first.
-    Drained,
-    /// A dispatcher appends to the queue at any time, and has put it in order. A message that let
-    /// released ones go first would end up behind later messages of its own key.
-    Dispatched,
-}
-
 impl KeyOrder {
     pub(super) fn new(subscription_type: SubscriptionType) -> Self {
         Self {
@@ -164,15 +153,10 @@ impl KeyOrder {
 
     /// Returns the turn of the first of these messages, and how many messages in a row have that
     /// same turn. For [`DeliveryTurn::Now`], the count is at most `max`.
-    pub(super) fn turn_of(
-        &self,
-        messages: &Messages,
-        max: usize,
-        queue: QueueKind,
-    ) -> (DeliveryTurn, usize) {
-        let first_released = match (queue, self.released.first_key_value()) {
-            (QueueKind::Drained, Some(((first, _), _))) => *first,
-            _ => Offset::MAX,
+    pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (DeliveryTurn, usize) {
+        let first_released = match self.released.first_key_value() {
+            Some(((first, _), _)) => *first,
+            None => Offset::MAX,
         };
         let mut reopened = HashSet::new();
         let mut turns = self.keyed(messages).map(|(offset, key)| {
@@ -274,10 +258,7 @@ mod tests {
             order.acknowledged(&all.slice(number - 1..number));
             let next = order.take_released(1).unwrap();
             assert_eq!(next.range.start, number);
-            assert_eq!(
-                order.turn_of(&next, 1, QueueKind::Drained).0,
-                DeliveryTurn::Now
-            );
+            assert_eq!(order.turn_of(&next, 1).0, DeliveryTurn::Now);
 
             order.hold(&next);
             while let Some(later) = order.take_released(1) {

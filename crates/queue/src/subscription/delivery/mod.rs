@@ -33,6 +33,5 @@ mod unsent;
 mod window_files;
 
 pub use attempts::CloseReason;
-pub(super) use key_order::QueueKind;
 pub(super) use schedule::{DeliverySchedule, DeliveryStep, MAX_DEAD_LETTERS};
-pub use unsent::Delivery;
+pub(crate) use unsent::Delivery;

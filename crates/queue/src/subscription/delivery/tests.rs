@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::redelivery::CopyBudget;
-use super::{CloseReason, Delivery, DeliverySchedule, DeliveryStep, QueueKind};
+use super::{CloseReason, Delivery, DeliverySchedule, DeliveryStep};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::parquet_file::{Chunk, Data};
@@ -65,7 +65,7 @@ fn deliver(
     queue: &mut VecDeque<Messages>,
     max: usize,
 ) -> Option<Messages> {
-    schedule.deliver(queue, QueueKind::Drained, max, &mut 0)
+    schedule.deliver(queue, max)
 }
 
 fn contents(messages: &Messages) -> Vec<u8> {
@@ -312,9 +312,7 @@ async fn what_was_not_handled_in_time_comes_again() {
     let mut queue = VecDeque::from([all]);
 
     let soon = Instant::now() + Duration::from_millis(5);
-    let pending = schedule
-        .deliver(&mut queue, QueueKind::Drained, 2, &mut 0)
-        .unwrap();
+    let pending = schedule.deliver(&mut queue, 2).unwrap();
     assert!(schedule.take_due(10).is_none());
     assert_eq!(schedule.next_redelivery(), Some(soon));
     assert_eq!(schedule.unacknowledged(), (2, 0));

@@ -15,7 +15,7 @@ use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 /// An item that a subscription delivers: messages, a report of a loss, or the end of a stream.
 #[derive(Debug)]
-pub enum Delivery {
+pub(crate) enum Delivery {
     /// Messages. They are delivered again unless they are acknowledged.
     Messages(Messages),
     /// A committed data file that can't be read. It is skipped.

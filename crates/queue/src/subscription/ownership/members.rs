@@ -31,24 +31,30 @@ use crate::lease::{POLL, RENEWALS, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::StoreError;
-use crate::subscription::directory::{cursor_object, holder, member_object, register};
+use crate::subscription::SubscriptionType;
+use crate::subscription::directory::{cursor_object, holder, member_object};
 use crate::subscription::slot::Slot;
 use crate::subscription::state::SubscriptionState;
-use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
-impl SubscriptionOptions {
+#[doc(hidden)]
+impl SubscriptionType {
     /// The PUTs, GETs and LISTs a second that this many consumers send to keep the subscription's
     /// state, while messages are flowing. These rates don't depend on the number of messages.
-    pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
+    pub fn requests_a_second(
+        self,
+        consumers: u16,
+        lease: Duration,
+        ack_interval: Duration,
+    ) -> [f64; 3] {
         let consumers = f64::from(consumers);
-        let lease = self.lease.as_secs_f64();
-        let ack = self.ack_interval.as_secs_f64();
+        let lease = lease.as_secs_f64();
+        let ack = ack_interval.as_secs_f64();
         let poll = POLL.as_secs_f64();
 
         let renewals = f64::from(RENEWALS) / lease;
         let looks = f64::from(POLLS_PER_LEASE) / lease;
         let saves = renewals.max(1.0 / ack);
-        match self.subscription_type {
+        match self {
             SubscriptionType::Exclusive => [saves, 0.0, 0.0],
             // Standbys read the lease.
             SubscriptionType::Failover => {
@@ -90,7 +96,6 @@ impl Membership {
             released_slots: Vec::new(),
             coordinator: None,
             has_joined: false,
-            must_register: false,
         };
         let assignment = loop {
             match member.follow().await {
@@ -147,9 +152,6 @@ struct MemberTask {
     /// Whether joining is complete. From then on, the member must not create the subscription again
     /// if it is deleted.
     has_joined: bool,
-    /// Set by a takeover, since the previous coordinator may have run an earlier release, which
-    /// doesn't register the subscription.
-    must_register: bool,
 }
 
 impl MemberTask {
@@ -227,10 +229,6 @@ impl MemberTask {
                 // The lease is kept through a failure. Otherwise this member would wait for its own
                 // lease to expire, and never notice that the failure lasts.
                 let coordinator = self.coordinator.insert(coordinator);
-                if self.must_register {
-                    register(&self.shared.lake, &self.shared.name).await?;
-                    self.must_register = false;
-                }
                 coordinator
                     .update_assignment(&self.shared, &mut self.changes, &mut self.member_watches)
                     .await?
@@ -363,7 +361,6 @@ impl MemberTask {
         let taken = object
             .take(&mut self.watch, &holder(self.id), options.lease, next)
             .await?;
-        self.must_register = self.has_joined;
         self.changes.members_changed();
         Ok(Coordinator::new(taken, &self.shared))
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
-use s3mq_queue::command::{ProducerOptions, RetentionOptions};
+use s3mq_queue::command::RetentionOptions;
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
 use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt};
 use tokio::time::sleep;
@@ -101,7 +101,7 @@ async fn a_producer_that_comes_back_reads_what_it_missed_and_commits_after_it() 
     fill(&queue, 1, 0).await;
     let (proxy, slow) = behind(&queue, &stall_and_count(130)).await;
     let held_up = open_producer(&slow, 1).await;
-    let mut free = ReportingProducer::open(&queue, ProducerOptions::default()).await;
+    let mut free = ReportingProducer::open(writing(&queue)).await;
     fill(&queue, 400, 0).await;
     free.append(0).await;
     assert_eq!(free.close().await.totals.last_version, Some(403));
@@ -133,9 +133,7 @@ async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
     fill(&queue, 40, 40).await;
 
     let before = queue.requests();
-    let mut one_at_a_time = consumer_settings();
-    one_at_a_time.max_inflight_messages = 1;
-    let mut consumer = queue.consumer_with(one_at_a_time).await.unwrap();
+    let mut consumer = narrow_consumer(&queue, 1).open().await.unwrap();
     let first = next_batch(&mut consumer).await.unwrap();
     until(|| queue.requests().since(&before).attempts(CommitGetHit) > 15).await;
 

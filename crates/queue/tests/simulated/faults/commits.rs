@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::ProducerOptions;
 use s3mq_queue::{Error, ErrorKind, Queue};
 use tokio::task::JoinSet;
 
@@ -20,13 +19,12 @@ enum Committing {
 
 /// Sends numbered batches one after the other, and the end of the stream.
 async fn send_stream(queue: Queue, batches: usize, committing: Committing) -> ProducerReport {
-    let mut settings = ProducerOptions::default();
-    settings.producer_id = 7;
-    settings.checkpoint_interval = 0;
+    let mut builder = writing(&queue).id(7).checkpoint_interval(0);
     if committing == Committing::InGroup {
-        settings.group_commit = Some(Duration::from_millis(20));
+        let interval = Duration::from_millis(20);
+        builder = builder.group_commit(true).commit_interval(interval);
     }
-    let producer = ReportingProducer::open(&queue, settings).await;
+    let producer = ReportingProducer::open(builder).await;
     producer.send_each(batches).await
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
-use s3mq_queue::command::{ProducerOptions, Writers};
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt};
 use s3mq_server::{Faults, Model};
@@ -54,9 +53,7 @@ async fn send_paced(mut producer: ReportingProducer, batches: usize) {
 
 /// Streams batches from `writer` to `reader`, and checks that each message comes once and in order.
 async fn stream(writer: &Queue, reader: &Queue, batches: usize) {
-    let mut settings = ProducerOptions::default();
-    settings.append_to_existing = true;
-    let producer = ReportingProducer::open(writer, settings).await;
+    let producer = ReportingProducer::open(writing(writer).append_to_existing(true)).await;
     let mut consumer = consumer(reader, StartAt::Latest).await;
     let ((), received) = tokio::join!(send_paced(producer, batches), receive(&mut consumer, 1));
     assert_eq!(received.producers(), [0]);
@@ -151,13 +148,13 @@ async fn an_old_table_has_small_directories_and_its_idle_log_is_not_listed() {
     let store = TestStore::embedded().await;
     let writer = connect(&store).await;
     let reader = connect(&store).await;
-    let options = preload_options(1_100, 1_000);
-    let writers = Writers {
+    let options = s3mq_queue::command::PreloadOptions {
         producers: NonZeroU16::new(2).unwrap(),
         group_commit: true,
+        ..preload_options(1_100, 1_000)
     };
     writer
-        .preload(options, writers, || Some(vec![1]), drop)
+        .preload(options, || Some(vec![1]), drop)
         .await
         .unwrap();
 

@@ -1,7 +1,8 @@
 //! The checkpoints and rounds that keep an old queue in shape.
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::{ErrorKind, leases_released};
+use s3mq_queue::ErrorKind;
+use s3mq_queue::command::Lease;
 use s3mq_testkit::{S3, elapsed};
 
 use super::*;
@@ -237,7 +238,7 @@ async fn a_round_that_fails_on_one_object_releases_its_lease() {
 
     let error = queue.maintain(&an_hour()).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
-    leases_released().await;
+    Lease::all_released().await;
 
     let key = "orders/_s3mq/maintainer.json".into();
     let lease = queue.store().objects().get(&key).await.unwrap();

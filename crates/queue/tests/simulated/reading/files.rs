@@ -151,7 +151,7 @@ async fn many_row_groups_and_many_files_a_commit_come_in_order(store: &TestStore
     let mut came = Vec::new();
     for _ in 0..commit.len() {
         let batch = next_stamped_batch(&mut consumer).await;
-        came.extend(batch.messages().map(utf8));
+        came.extend(batch.data().map(utf8));
     }
 
     assert_eq!(came, sent);

@@ -85,7 +85,10 @@ async fn an_incomplete_checkpoint_beside_an_older_whole_one_is_passed_over(store
         let mut reader = open_consumer_at(&queue, start).await;
         let batch = next_stamped_batch(&mut reader).await;
         assert_eq!(batch.len(), 10);
-        assert_eq!(batch.origin.map(|origin| origin.by.producer), writer);
+        assert_eq!(
+            batch.part().batch.origin.map(|origin| origin.by.producer),
+            writer
+        );
     }
 }
 

@@ -4,7 +4,7 @@
 use std::assert_matches;
 use std::time::Duration;
 
-use s3mq_queue::command::{CheckpointOptions, ProducerOptions, Received};
+use s3mq_queue::command::{CheckpointOptions, Received};
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ErrorKind, Queue, StartAt};
 
@@ -261,9 +261,7 @@ async fn requests_per_version_do_not_grow_with_the_table(store: &TestStore) {
             ..Default::default()
         };
         checkpoint_with(&queue, versions, options).await;
-        let mut settings = ProducerOptions::default();
-        settings.checkpoint_interval = 0;
-        let producer = ReportingProducer::open(&queue, settings).await;
+        let producer = ReportingProducer::open(writing(&queue).checkpoint_interval(0)).await;
         let commits = producer.send_each(COMMITS).await.totals.commits;
 
         let counted = unhedged(&reconnected(&queue).await);

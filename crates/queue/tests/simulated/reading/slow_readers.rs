@@ -17,9 +17,7 @@ on_every_store!(
 async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore) {
     let queue = new_queue(store, "slow-permits");
     send(&queue, 0, 1).await;
-    let mut narrow = consumer_settings();
-    narrow.max_inflight_messages = 10;
-    let mut slow = queue.consumer_with(narrow).await.unwrap();
+    let mut slow = narrow_consumer(&queue, 10).open().await.unwrap();
     // These versions come after the opening, so they aren't read ahead before they are cleaned.
     send(&queue, 0, 1).await;
 
@@ -37,7 +35,7 @@ async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore)
     clean(store, &queue, 0..15).await;
 
     drop(held);
-    assert_eq!(next_stamped_batch(&mut slow).await.version, 3);
+    assert_eq!(next_stamped_batch(&mut slow).await.position().version, 3);
 
     let error = error_of(&mut slow).await;
     assert_eq!(error.kind(), ErrorKind::Broken, "{error}");

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::{PacedProducer, ProducerOptions};
 use s3mq_queue::{Error, ErrorKind, Queue};
 
 use crate::common::TestStore;
@@ -78,13 +77,10 @@ async fn a_change_that_takes_data_away_is_named(store: &TestStore) {
         (partitioned, "partitioned by `data`"),
     ] {
         let (queue, while_reading) = change_while_reading(store, &change).await;
-        // The builders would open a table without `data` as a table of rows. These settings ask for
-        // bytes.
-        let consumer = queue.consumer_with(consumer_settings()).await;
-        let interval = Duration::from_secs(1);
-        let producer = PacedProducer::open(&queue, ProducerOptions::default(), interval).await;
+        // Other producers and new consumers would take a table without `data` for one of rows.
+        let producer = writing(&queue).open_paced().await;
 
-        for error in [while_reading, consumer.unwrap_err(), producer.unwrap_err()] {
+        for error in [while_reading, producer.unwrap_err()] {
             assert_error(&error, ErrorKind::Unsupported, named);
         }
     }

@@ -17,28 +17,23 @@ on_every_store!(
     what_is_refused_comes_again_before_new_messages,
     what_is_not_acknowledged_in_time_comes_again,
     a_subscription_can_be_moved_and_deleted,
+    too_many_gaps_stop_new_messages,
 );
 
-/// With real threads, the dispatcher may refill the inbox before the last acknowledgement. So only
-/// this test's twin in `batches`, which has no dispatcher, also runs on MinIO.
-#[s3mq_testkit::test]
-async fn too_many_gaps_stop_new_messages() {
-    let store = &TestStore::embedded().await;
+async fn too_many_gaps_stop_new_messages(store: &TestStore) {
     let queue = new_queue(store, "gaps");
     send(&queue, 1, 1).await;
-    let mut settings = settings(SubscriptionType::Exclusive);
-    settings.max_ack_holes = 1;
-    let mut worker = Worker::open(&queue, &settings, 1).await;
+    // With a limit on redeliveries, single messages aren't buffered ahead.
+    let builder = billing(&queue).lease(LONG).max_redeliveries(10);
+    let mut subscription = open(&builder.max_ack_holes(1)).await;
     let mut gaps = Vec::new();
     for _ in 0..2 {
-        gaps.push(worker.next(1).await);
-        let message = worker.next(1).await;
-        worker.inbox.ack(&message);
+        gaps.push(next(&mut subscription, 1).await);
+        next(&mut subscription, 1).await.ack();
     }
-    let more = timeout(Duration::from_millis(100), worker.inbox.receive(1)).await;
-    assert!(more.is_err(), "{more:?}");
-    worker.inbox.ack(&gaps[0]);
-    assert!(worker.next(1).await.iter().eq([b"0.4"]));
+    assert_nothing_comes(&mut subscription, Duration::from_millis(100)).await;
+    gaps[0].ack();
+    assert_eq!(texts(&next(&mut subscription, 1).await), ["0.4"]);
 }
 
 async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
@@ -109,19 +104,17 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
 
     // After a crash, the next consumer allows fewer gaps, and closes them first.
     drop(first);
-    let mut settings = settings(SubscriptionType::Failover);
-    settings.max_ack_holes = 10;
-    let mut second = Worker::open(&queue, &settings, 100).await;
+    let mut second = open(&lasting(&queue, SubscriptionType::Failover).max_ack_holes(10)).await;
     let mut again = Vec::new();
     while again.len() < 25_000 {
-        let messages = second.next(100).await;
-        assert_eq!(messages.redeliveries, 1);
-        again.extend(messages.iter().map(utf8));
-        second.inbox.ack(&messages);
+        let batch = next(&mut second, 100).await;
+        assert_eq!(batch.redeliveries(), 1);
+        again.extend(texts(&batch));
+        batch.ack();
     }
     assert!(again.iter().eq(sent.iter().step_by(2)));
 
-    second.stop().await.close().await.unwrap();
+    second.close().await.unwrap();
     let after = stats(&queue).await;
     assert_eq!(after.backlog, 0, "{after:?}");
     assert_eq!(after.unacknowledged, 0, "{after:?}");

@@ -1,11 +1,10 @@
-//! Handlers and consumers that share the messages of a subscription.
+//! Consumers that share the messages of a subscription.
 
 use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use futures::future::join_all;
 use parking_lot::Mutex;
 use s3mq_queue::Loss;
 use s3mq_queue::SubscriptionType::{KeyShared, Shared};
@@ -15,10 +14,9 @@ use super::*;
 
 on_every_store!(
     simulated:
-    receivers_share_the_messages_of_a_process,
     handlers_of_keys_acknowledge_one_by_one,
+    messages_that_are_taken_back_follow_the_refused_one,
     refused_messages_of_keys_leave_no_gap_behind,
-    a_receiver_that_is_dropped_ends_the_consumer,
     #[ignore = "slow"]
     members_share_the_messages_while_they_come_and_go,
     every_member_says_what_it_lost,
@@ -26,7 +24,6 @@ on_every_store!(
     a_member_in_reserve_ends_with_the_others,
     a_subscription_from_before_its_table_goes_on_when_a_member_joins,
     a_member_that_crashes_leaves_its_messages_to_others,
-    a_new_coordinator_fails_at_a_damaged_registration,
 );
 
 const KEYS: u64 = 40;
@@ -63,9 +60,9 @@ struct Handled(Arc<Mutex<BTreeMap<String, Vec<u64>>>>);
 
 impl Handled {
     /// Records messages of [`send_keyed`].
-    fn record(&self, messages: &Messages) {
+    fn record(&self, batch: &MessageBatch) {
         let mut by_key = self.0.lock();
-        for text in messages.iter().map(utf8) {
+        for text in texts(batch) {
             let (key, number) = text.split_once(' ').unwrap();
             let numbers = by_key.entry(key.to_owned()).or_default();
             numbers.push(number.parse().unwrap());
@@ -94,23 +91,6 @@ impl Handled {
     }
 }
 
-/// Handles messages until all handlers together have had `total`. Returns this handler's count.
-async fn handle_until(inbox: &mut Inbox, handled: &Handled, total: usize) -> usize {
-    let mut count = 0;
-    while handled.count() < total {
-        let Ok(received) = timeout(Duration::from_millis(200), inbox.receive(10)).await else {
-            continue;
-        };
-        if let Delivery::Messages(messages) = received.unwrap() {
-            handled.record(&messages);
-            count += messages.len();
-            inbox.ack(&messages);
-            tokio::task::yield_now().await;
-        }
-    }
-    count
-}
-
 /// A consumer in a task of its own. It runs until it must leave, or until the stream has ended and
 /// nothing is left.
 struct Member {
@@ -120,9 +100,9 @@ struct Member {
 }
 
 impl Member {
-    fn spawn(queue: &Queue, settings: SubscriptionOptions, handled: &Handled) -> Self {
+    fn spawn(builder: SubscriptionBuilder, handled: &Handled) -> Self {
         let must_leave = Arc::new(AtomicBool::new(false));
-        let work = Self::run(queue.clone(), settings, handled.clone(), must_leave.clone());
+        let work = Self::run(builder, handled.clone(), must_leave.clone());
         Self {
             must_leave,
             task: tokio::spawn(work),
@@ -130,49 +110,24 @@ impl Member {
     }
 
     async fn run(
-        queue: Queue,
-        settings: SubscriptionOptions,
+        builder: SubscriptionBuilder,
         handled: Handled,
         must_leave: Arc<AtomicBool>,
     ) -> usize {
-        let mut worker = Worker::open(&queue, &settings, 50).await;
+        let mut subscription = open(&builder).await;
         let mut count = 0;
         while !must_leave.load(SeqCst) {
-            if let Ok(messages) = timeout(Duration::from_millis(100), worker.next(50)).await {
-                handled.record(&messages);
-                count += messages.len();
-                worker.inbox.ack(&messages);
-            } else if worker.is_done().await {
+            let receiving = next(&mut subscription, 50);
+            if let Ok(batch) = timeout(Duration::from_millis(100), receiving).await {
+                handled.record(&batch);
+                count += batch.len();
+                batch.ack();
+            } else if is_done(&subscription).await {
                 break;
             }
         }
-        worker.stop().await.close().await.unwrap();
+        subscription.close().await.unwrap();
         count
-    }
-}
-
-async fn receivers_share_the_messages_of_a_process(store: &TestStore) {
-    for kind in [Shared, KeyShared] {
-        let queue = new_queue(store, "receivers");
-        send_keyed(&queue, 10).await;
-        let (dispatch, mut inboxes) = open_with(&queue, &settings(kind)).await.dispatch(4, 100);
-        // The handlers take turns in one task: a handler whose thread lost its processor would
-        // rightly get less.
-        let handled = Handled::default();
-        let handlers = inboxes
-            .iter_mut()
-            .map(|inbox| handle_until(inbox, &handled, 4000));
-        let counts = in_time(join_all(handlers)).await;
-        assert!(
-            counts.iter().all(|count| *count > 400),
-            "{kind}: {counts:?}"
-        );
-        if kind == KeyShared {
-            handled.assert_in_order(100);
-        }
-        dispatch.end().await.unwrap().close().await.unwrap();
-        drop(inboxes);
-        assert_eq!(backlog(&queue).await, 0, "{kind}");
     }
 }
 
@@ -202,6 +157,38 @@ async fn handlers_of_keys_acknowledge_one_by_one(store: &TestStore) {
     let stats = stats(&queue).await;
     assert_eq!(stats.backlog, 0, "{stats:?}");
     assert_eq!(stats.ack_holes, 0, "{stats:?}");
+}
+
+async fn messages_that_are_taken_back_follow_the_refused_one(store: &TestStore) {
+    let queue = new_queue(store, "taken-back");
+    send_keyed(&queue, 1).await;
+    let builder = lasting(&queue, KeyShared).nack_delay(Duration::ZERO);
+    let mut subscription = open(&builder).await;
+    let handled = Handled::default();
+    let mut of_key_0 = Vec::new();
+    while of_key_0.len() < 3 {
+        let batch = next(&mut subscription, 1).await;
+        if texts(&batch)[0].starts_with("0 ") {
+            of_key_0.push(batch);
+        } else {
+            handled.record(&batch);
+            batch.ack();
+        }
+    }
+
+    of_key_0.remove(0).nack();
+    for batch in of_key_0 {
+        batch.into_receipt().take_back();
+    }
+
+    while handled.count() < 400 {
+        let batch = next(&mut subscription, 1).await;
+        handled.record(&batch);
+        batch.ack();
+    }
+    handled.assert_in_order(10);
+    assert_eq!(subscription.metrics().redelivered, 1);
+    assert_eq!(subscription.metrics().delivered, 401);
 }
 
 /// What one consumer refused comes to the next, which then has everything.
@@ -243,37 +230,18 @@ async fn refused_messages_of_keys_leave_no_gap_behind(store: &TestStore) {
     assert_eq!(stats.ack_holes, 0, "{stats:?}");
 }
 
-async fn a_receiver_that_is_dropped_ends_the_consumer(store: &TestStore) {
-    let queue = new_queue(store, "dropped-receiver");
-    send_keyed(&queue, 1).await;
-    let subscription = open_with(&queue, &settings(KeyShared)).await;
-    let (dispatch, mut inboxes) = subscription.dispatch(2, 10);
-    drop(inboxes.pop());
-    let error = loop {
-        match in_time(inboxes[0].receive(10)).await {
-            Ok(Delivery::Messages(messages)) => {
-                inboxes[0].ack(&messages);
-            }
-            Ok(other) => panic!("{other:?}"),
-            Err(error) => break error,
-        }
-    };
-    let why = dispatch.end().await.unwrap_err().to_string();
-    assert!(why.contains("a receiver was dropped"), "{error}; {why}");
-}
-
 async fn members_share_the_messages_while_they_come_and_go(store: &TestStore) {
     for kind in [Shared, KeyShared] {
         let queue = new_queue(store, "members");
         let handled = Handled::default();
-        let leaving = Member::spawn(&queue, settings(kind), &handled);
-        let staying = Member::spawn(&queue, settings(kind), &handled);
+        let leaving = Member::spawn(lasting(&queue, kind), &handled);
+        let staying = Member::spawn(lasting(&queue, kind), &handled);
         let sending = tokio::spawn({
             let queue = queue.clone();
             async move { send_keyed(&queue, 160).await }
         });
         sleep(Duration::from_secs(3)).await;
-        let late = Member::spawn(&queue, settings(kind), &handled);
+        let late = Member::spawn(lasting(&queue, kind), &handled);
         sleep(Duration::from_secs(2)).await;
         leaving.must_leave.store(true, SeqCst);
 
@@ -299,29 +267,27 @@ async fn every_member_says_what_it_lost(store: &TestStore) {
         store.delete(&file).await;
     }
     let mut first = open(&billing(&queue).subscription_type(KeyShared).lease(LONG)).await;
-    let second = open_with(&queue, &settings(KeyShared)).await;
-    until(|| !second.handle().is_standby()).await;
+    let mut second = open(&lasting(&queue, KeyShared)).await;
+    until(|| !second.control().is_standby()).await;
 
     // Neither member can know how many of the lost messages were its own.
-    let error = in_time(first.receive()).await.unwrap_err();
-    assert_matches!(error.loss(), Some(Loss::File { messages: None }));
-    let (_dispatch, mut inboxes) = second.dispatch(1, 1);
-    match in_time(inboxes[0].receive(1)).await.unwrap() {
-        Delivery::Lost(file) => assert_eq!(file.rows, None),
-        other => panic!("{other:?}"),
+    for member in [&mut first, &mut second] {
+        let error = in_time(member.receive()).await.unwrap_err();
+        assert_matches!(error.loss(), Some(Loss::File { messages: None }));
     }
 }
 
 async fn a_member_that_takes_over_keeps_the_count_of_ended_streams(store: &TestStore) {
     let queue = new_queue(store, "ended-streams");
     send_keyed(&queue, 1).await;
-    let mut first = Worker::open(&queue, &settings(KeyShared), 1_000).await;
-    while first.inbox.ended_streams() == 0 {
-        in_time(first.inbox.receive(1_000)).await.unwrap();
+    let mut first = open(&lasting(&queue, KeyShared)).await;
+    let mut unanswered = Vec::new();
+    while first.control().ended_streams() == 0 {
+        unanswered.push(in_time(first.receive_stamped(1_000)).await.unwrap());
     }
-    first.stop().await.close().await.unwrap();
+    first.close().await.unwrap();
     // The new member may crash before it writes the object again.
-    let _second = open_with(&queue, &settings(KeyShared)).await;
+    let _second = open(&lasting(&queue, KeyShared)).await;
     let cursor = store.get_json(&cursor(&queue)).await;
     let ended = &cursor["state"]["ended"];
     assert_eq!(ended["streams"], 1, "{ended}");
@@ -330,65 +296,41 @@ async fn a_member_that_takes_over_keeps_the_count_of_ended_streams(store: &TestS
 /// The member in reserve has nothing to do, and is told that the end has come.
 async fn a_member_in_reserve_ends_with_the_others(store: &TestStore) {
     let queue = new_queue(store, "reserve");
-    let settings = settings(KeyShared);
-    let mut first = Worker::open(&queue, &settings, 500).await;
+    let builder = lasting(&queue, KeyShared);
+    let mut first = open(&builder).await;
     send_keyed(&queue, 1).await;
-    first.drain().await;
-    let mut reserve = Worker::open(&queue, &settings, 1).await;
-    first.stop().await.finish().await.unwrap();
-    assert_eq!(in_time(reserve.drain()).await, 0);
-    reserve.stop().await.finish().await.unwrap();
+    drain(&mut first).await;
+    let mut reserve = open(&builder).await;
+    first.finish().await.unwrap();
+    assert_eq!(in_time(drain(&mut reserve)).await, 0);
+    reserve.finish().await.unwrap();
 
     // A member that comes later waits for the next streams.
-    let late = open_with(&queue, &settings).await;
-    assert_eq!(late.handle().ended_streams(), 0);
+    let late = open(&builder).await;
+    assert_eq!(late.control().ended_streams(), 0);
 }
 
 /// Until the coordinator renews its lease, only the member's object names the table.
 async fn a_subscription_from_before_its_table_goes_on_when_a_member_joins(store: &TestStore) {
     let queue = new_queue(store, "older-than-its-table");
-    let mut settings = settings(KeyShared);
-    settings.lease = Duration::from_secs(3_600);
-    let mut first = Worker::open(&queue, &settings, 500).await;
+    let builder = lasting(&queue, KeyShared).lease(Duration::from_secs(3_600));
+    let mut first = open(&builder).await;
     // The table must look younger than the subscription, and the store's times are whole seconds.
     sleep(Duration::from_secs(2)).await;
     send_keyed(&queue, 1).await;
-    first.drain().await;
-    let _second = open_with(&queue, &settings).await;
-    assert!(first.is_done().await, "the acknowledgements are gone");
-}
-
-async fn a_new_coordinator_fails_at_a_damaged_registration(store: &TestStore) {
-    let queue = new_queue(store, "damaged-registration");
-    send_each(&queue, 0).await;
-    let builder = billing(&queue).subscription_type(Shared);
-    let builder = builder.lease(Duration::from_secs(2));
-    let coordinator = open(&builder).await;
-    let mut successor = open(&builder).await;
-    let name = "00000000-0000-0000-0000-000000000000.json";
-    let key = key_in(
-        &queue,
-        &format!("_s3mq/subscriptions/billing/members/{name}"),
-    );
-    put(store, &key, r#"{"generation":0,"hol"#).await;
-
-    drop(coordinator);
-
-    let error = in_time(successor.receive()).await.unwrap_err();
-    let advice = format!("{name}: this object is damaged; delete this object");
-    assert!(error.to_string().contains(&advice), "{error}");
+    drain(&mut first).await;
+    let _second = open(&builder).await;
+    assert!(is_done(&first).await, "the acknowledgements are gone");
 }
 
 async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) {
     let queue = new_queue(store, "crashed-member");
-    let mut settings = settings(KeyShared);
-    settings.lease = Duration::from_secs(2);
     send_keyed(&queue, 5).await;
-    let builder = billing(&queue).subscription_type(KeyShared);
-    let mut crashes = open(&builder.lease(settings.lease)).await;
+    let builder = lasting(&queue, KeyShared).lease(Duration::from_secs(2));
+    let mut crashes = open(&builder).await;
     let in_hand = next(&mut crashes, 50).await;
     let handled = Handled::default();
-    let other = Member::spawn(&queue, settings, &handled);
+    let other = Member::spawn(builder, &handled);
     drop(crashes);
     assert_eq!(in_time(other.task).await.unwrap(), 2000, "{in_hand:?}");
     handled.assert_in_order(50);

@@ -5,7 +5,6 @@
 
 mod acknowledgements;
 mod backlog;
-mod batches;
 mod dead_letters;
 mod key_order;
 mod members;
@@ -15,9 +14,7 @@ mod refusals;
 use std::time::Duration;
 
 use object_store::path::Path;
-use s3mq_queue::command::{
-    Delivery, Dispatch, Inbox, Messages, OpenSubscription, SubscriptionOptions, SubscriptionStats,
-};
+use s3mq_queue::command::SubscriptionStats;
 use s3mq_queue::{
     ErrorKind, MessageBatch, Queue, QueueSubscription, StartAt, SubscriptionBuilder,
     SubscriptionType,
@@ -96,73 +93,27 @@ pub(crate) async fn take_lease_away(store: &TestStore, queue: &Queue) {
     put(store, &key, &lease.to_string()).await;
 }
 
-/// The delays of [`billing`] with a long lease, for the calls of the `s3mq` command.
-fn settings(subscription_type: SubscriptionType) -> SubscriptionOptions {
-    SubscriptionOptions {
-        subscription_type,
-        consumer: consumer_settings(),
-        lease: LONG,
-        ack_interval: ACK_INTERVAL,
-        nack_delay: NACK_DELAY,
-        ..SubscriptionOptions::default()
-    }
+/// Like [`billing`], with a long lease.
+fn lasting(queue: &Queue, subscription_type: SubscriptionType) -> SubscriptionBuilder {
+    billing(queue)
+        .subscription_type(subscription_type)
+        .lease(LONG)
 }
 
-/// Opens `billing` as the `s3mq` command does. It delivers nothing before it dispatches.
-async fn open_with(queue: &Queue, settings: &SubscriptionOptions) -> OpenSubscription {
-    let name = "billing".parse().unwrap();
-    queue
-        .subscription_with(name, settings.clone())
-        .await
-        .unwrap()
+/// Whether a stream has ended, and the members have acknowledged everything.
+async fn is_done(subscription: &QueueSubscription) -> bool {
+    let control = subscription.control();
+    control.ended_streams() > 0 && control.has_drained().await.unwrap()
 }
 
-/// A consumer as the `s3mq` command runs it, with one handler. Unlike a `QueueSubscription`, it
-/// sees the ends of streams, and its limit on gaps can be set.
-struct Worker {
-    dispatch: Dispatch,
-    inbox: Inbox,
-}
-
-impl Worker {
-    async fn open(queue: &Queue, settings: &SubscriptionOptions, inbox_size: usize) -> Self {
-        let (dispatch, mut inboxes) = open_with(queue, settings).await.dispatch(1, inbox_size);
-        Self {
-            dispatch,
-            inbox: inboxes.remove(0),
+/// Acknowledges whatever comes until [`is_done`]. Returns how many messages came.
+async fn drain(subscription: &mut QueueSubscription) -> usize {
+    let mut count = 0;
+    while !is_done(subscription).await {
+        if let Ok(batch) = timeout(Duration::from_millis(100), next(subscription, 500)).await {
+            count += batch.len();
+            batch.ack();
         }
     }
-
-    /// Receives at most `max` messages, and passes over the ends of streams.
-    async fn next(&mut self, max: usize) -> Messages {
-        loop {
-            match in_time(self.inbox.receive(max)).await.unwrap() {
-                Delivery::Messages(messages) => return messages,
-                Delivery::End(_) => {}
-                lost => panic!("{lost:?}"),
-            }
-        }
-    }
-
-    /// Whether a stream has ended, and the members have acknowledged everything.
-    async fn is_done(&self) -> bool {
-        self.inbox.ended_streams() > 0 && self.dispatch.has_drained().await.unwrap()
-    }
-
-    /// Acknowledges whatever comes until [`Self::is_done`]. Returns how many messages came.
-    async fn drain(&mut self) -> usize {
-        let mut count = 0;
-        while !self.is_done().await {
-            if let Ok(messages) = timeout(Duration::from_millis(100), self.next(500)).await {
-                count += messages.len();
-                self.inbox.ack(&messages);
-            }
-        }
-        count
-    }
-
-    /// Stops dispatching, so that the subscription can be closed.
-    async fn stop(self) -> OpenSubscription {
-        self.dispatch.end().await.unwrap()
-    }
+    count
 }

@@ -9,7 +9,7 @@ mod sending;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
-use s3mq_queue::command::{CheckpointOptions, PreloadOptions, Problem, Writers};
+use s3mq_queue::command::{CheckpointOptions, PreloadOptions, Problem};
 use s3mq_queue::storage::Store;
 use s3mq_queue::{Error, ErrorKind, Queue};
 use tokio::time::{sleep, timeout};
@@ -18,12 +18,6 @@ pub(crate) use self::receiving::*;
 pub(crate) use self::sending::*;
 pub(crate) use crate::common::objects::*;
 use crate::common::{TestStore, connect, fresh_path};
-
-/// Makes a preload write what a single producer would.
-pub(crate) const ONE_WRITER: Writers = Writers {
-    producers: NonZeroU16::MIN,
-    group_commit: false,
-};
 
 /// A queue without a table yet, at a new path that contains `name`.
 pub(crate) fn new_queue(store: &TestStore, name: &str) -> Queue {
@@ -82,6 +76,8 @@ pub(crate) async fn checkpoint_with(queue: &Queue, version: u64, options: Checkp
 
 pub(crate) fn preload_options(versions: u64, checkpoint_interval: u64) -> PreloadOptions {
     PreloadOptions {
+        producers: NonZeroU16::MIN,
+        group_commit: false,
         versions,
         checkpoint_interval,
         columns: Vec::new(),
@@ -95,7 +91,7 @@ pub(crate) async fn fill(queue: &Queue, versions: u64, checkpoint_interval: u64)
     let options = preload_options(versions, checkpoint_interval);
     let mut messages = (0_u64..).map(|number| number.to_string().into_bytes());
     queue
-        .preload(options, ONE_WRITER, || messages.next(), drop)
+        .preload(options, || messages.next(), drop)
         .await
         .unwrap();
 }

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use s3mq_queue::command::{
-    ConsumerOptions, LostFile, Poll, ProducerEpoch, Received, ReceivedBatch,
-};
+use s3mq_queue::command::{LostFile, ProducerEpoch, Received};
 use s3mq_queue::{
     ConsumerBuilder, Error, ErrorKind, MessageBatch, Position, Queue, QueueConsumer, StartAt,
 };
@@ -32,14 +30,9 @@ pub(crate) async fn open_consumer_at(queue: &Queue, start: StartAt) -> QueueCons
     consumer_builder(queue).start(start).open().await.unwrap()
 }
 
-/// The settings of a consumer of bytes, for the options that the builder doesn't have.
-pub(crate) fn consumer_settings() -> ConsumerOptions {
-    let mut settings = ConsumerOptions::default();
-    settings.poll = Poll::Adaptive {
-        expected: EXPECTED_INTERVAL,
-    };
-    settings.widens = false;
-    settings
+/// Prepares a consumer that prefetches only this many messages.
+pub(crate) fn narrow_consumer(queue: &Queue, messages: usize) -> ConsumerBuilder {
+    consumer_builder(queue).max_inflight_messages(messages)
 }
 
 pub(crate) fn utf8(data: &[u8]) -> String {
@@ -76,7 +69,7 @@ pub(crate) async fn next_stamped(consumer: &mut QueueConsumer) -> Result<Receive
 }
 
 /// Expects a batch next, which may be empty.
-pub(crate) async fn next_stamped_batch(consumer: &mut QueueConsumer) -> ReceivedBatch {
+pub(crate) async fn next_stamped_batch(consumer: &mut QueueConsumer) -> MessageBatch {
     match next_stamped(consumer).await.unwrap() {
         Received::Batch(batch) => batch,
         other => panic!("{other:?}"),
@@ -99,7 +92,7 @@ pub(crate) async fn remaining_texts(consumer: &mut QueueConsumer) -> Vec<String>
         let Received::Batch(batch) = received else {
             panic!("{received:?}")
         };
-        texts.extend(batch.messages().map(utf8));
+        texts.extend(batch.data().map(utf8));
     }
     texts
 }
@@ -158,11 +151,12 @@ impl Streams {
     }
 
     /// Adds a batch, whose sequence numbers must continue its stream.
-    fn add(&mut self, batch: &ReceivedBatch) {
-        let stream = self.by_epoch.entry(batch.origin.unwrap().by).or_default();
-        let sequences = batch.part(0..batch.len()).sequences().flatten();
-        for (sequence, data) in sequences.zip(batch.messages()) {
-            assert_eq!(*sequence, stream.len() as i64, "{:?}", batch.origin);
+    fn add(&mut self, batch: &MessageBatch) {
+        let origin = batch.part().batch.origin.unwrap();
+        let stream = self.by_epoch.entry(origin.by).or_default();
+        let sequences = batch.part().sequences().flatten();
+        for (sequence, data) in sequences.zip(batch.data()) {
+            assert_eq!(*sequence, stream.len() as i64, "{origin:?}");
             stream.push(utf8(data));
         }
     }

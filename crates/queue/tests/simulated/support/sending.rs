@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::{Appended, Notice, PacedProducer, ProducerEpoch, ProducerOptions};
+use s3mq_queue::command::{Appended, Notice, PacedProducer, ProducerEpoch};
 use s3mq_queue::{ProducerBuilder, Queue, QueueProducer};
 use tokio::sync::mpsc;
+
+pub(crate) use crate::common::streams::writing;
 
 /// The ten messages of the batch with this number, such as `3.0` to `3.9`.
 pub(crate) fn numbered_batch(number: usize) -> Vec<String> {
@@ -61,7 +63,8 @@ pub(crate) async fn send_each(queue: &Queue, batches: usize) {
 /// The bench's producer, which also reports its epoch, its commits and its checkpoints.
 pub(crate) struct ReportingProducer {
     producer: PacedProducer,
-    checkpoint_interval: u64,
+    /// The interval of the checkpoints that `send_each` waits for; 0 for none.
+    pub checkpoint_interval: u64,
     incoming: mpsc::UnboundedReceiver<Notice>,
     notices: Vec<Notice>,
 }
@@ -75,17 +78,11 @@ pub(crate) struct ProducerReport {
 }
 
 impl ReportingProducer {
-    pub(crate) async fn open(queue: &Queue, mut settings: ProducerOptions) -> Self {
+    pub(crate) async fn open(builder: ProducerBuilder) -> Self {
         let (sender, incoming) = mpsc::unbounded_channel();
-        settings.notices = Some(sender);
-        let checkpoint_interval = settings.checkpoint_interval;
-        let interval = settings.group_commit.unwrap_or(Duration::from_secs(1));
-        let producer = PacedProducer::open(queue, settings, interval)
-            .await
-            .unwrap();
         Self {
-            producer,
-            checkpoint_interval,
+            producer: builder.notices(sender).open_paced().await.unwrap(),
+            checkpoint_interval: 0,
             incoming,
             notices: Vec::new(),
         }

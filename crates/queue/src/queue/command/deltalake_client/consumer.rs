@@ -27,7 +27,7 @@ use crate::consume::schema::CurrentSchema;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry};
 use crate::log::lake::Lake;
-use crate::queue::{Error, Queue};
+use crate::queue::{ConsumerBuilder, Error, MessageBatch};
 use crate::table::access::Access;
 use crate::table::identity::{IdentityCheck, bind_to_new_table, check_entry};
 use crate::table::open::open_if_there;
@@ -51,14 +51,12 @@ pub struct DeltalakeConsumer {
 }
 
 impl DeltalakeConsumer {
-    /// Opens a consumer, which waits for the table if there is none. Of the `options`, it uses only
-    /// the start, the way of polling, the columns to read and the clock.
-    pub fn open(
-        queue: &Queue,
-        options: ConsumerOptions,
-    ) -> BoxFuture<'static, Result<Self, Error>> {
-        let lake = queue.lake.bound_to_one_table();
+    /// Opens a consumer, which waits for the table if there is none. Of the builder's options, it
+    /// uses the start, the way of polling, the columns to read and the stamps.
+    pub fn open(builder: ConsumerBuilder) -> BoxFuture<'static, Result<Self, Error>> {
+        let lake = builder.queue.lake.bound_to_one_table();
         Box::pin(async move {
+            let options = builder.resolved(&lake).await?;
             let start = options.start;
             let poller = Poller::open(lake, options).await?;
             let first_version = poller.next;
@@ -88,9 +86,9 @@ impl DeltalakeConsumer {
 
     /// Waits for the next batch, lost file or end of a stream. Returns `None` after
     /// [`check_log`](Self::check_log) if nothing is left. Cancel safe.
-    pub async fn receive(&mut self) -> Result<Option<Received>, Error> {
+    pub async fn receive(&mut self) -> Result<Option<Received<MessageBatch>>, Error> {
         match self.items.next().await {
-            Some(item) => Ok(item?),
+            Some(item) => Ok(item?.map(Received::into_public)),
             None => Err(CoreError::TaskEnded("the consumer has failed".to_owned()).into()),
         }
     }

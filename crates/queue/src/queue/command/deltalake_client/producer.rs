@@ -11,9 +11,8 @@ use super::writer::TableWriter;
 use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::ProducerEpoch;
-use crate::produce::options::ProducerOptions;
 use crate::produce::progress::Appended;
-use crate::queue::{Error, Queue};
+use crate::queue::{Error, ProducerBuilder};
 
 /// A producer on the deltalake library. It commits one batch at a time.
 #[derive(Debug)]
@@ -40,12 +39,12 @@ enum Order {
 }
 
 impl DeltalakeProducer {
-    /// Opens a table that was made for this client, and creates it if there is none.
-    pub fn open(
-        queue: &Queue,
-        options: ProducerOptions,
-    ) -> BoxFuture<'static, Result<Self, Error>> {
-        let queue = queue.bound_to_one_table().for_deltalake();
+    /// Opens a table that was made for this client, and creates it if there is none. Of the
+    /// builder's options, it uses the id, the columns, the format, the checkpoint interval, the
+    /// stamps and the notices.
+    pub fn open(builder: ProducerBuilder) -> BoxFuture<'static, Result<Self, Error>> {
+        let queue = builder.queue.bound_to_one_table().for_deltalake();
+        let options = builder.into_options();
         Box::pin(async move {
             let (sender, put_times_us) = mpsc::unbounded_channel();
             let writer = TableWriter::open(queue.lake, options, sender).await?;

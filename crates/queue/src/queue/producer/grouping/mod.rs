@@ -4,17 +4,14 @@
 mod simulation;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use super::batches::Outcome;
-use crate::produce::batcher::Batcher;
-use crate::produce::group_commit::membership::{Closed, Membership};
+use crate::data::batch::Batch;
+use crate::produce::group_commit::membership::Membership;
 
 #[derive(Debug)]
 pub(super) struct Grouping {
     pub membership: Arc<Membership>,
-    /// Whether the batcher has the intervals of the group.
-    is_aligned: bool,
     /// The last batch that must not wait for a leader, until it is known to be committed.
     hurried: Option<Outcome>,
 }
@@ -23,7 +20,6 @@ impl Grouping {
     pub(super) fn new(membership: Arc<Membership>) -> Self {
         Self {
             membership,
-            is_aligned: false,
             hurried: None,
         }
     }
@@ -34,23 +30,12 @@ impl Grouping {
         self.membership.set_hurried(true);
     }
 
-    /// Notes that the open batch is about to be closed, and sets the intervals after it.
-    pub(super) fn closing(&mut self, batcher: &mut Batcher, closed: Closed, outcome: &Outcome) {
-        self.membership.batch_closed(closed);
-        if closed == Closed::Early {
+    /// Hurries a batch that was closed early, or ends the hurry if that is over.
+    pub(super) fn closed(&mut self, batch: &Batch, outcome: &Outcome) {
+        if batch.is_early {
             self.hurry(outcome.clone());
         } else if self.hurried.take_if(|last| last.initialized()).is_some() {
             self.membership.set_hurried(false);
-        }
-
-        let is_member = self.membership.is_member();
-        if is_member {
-            // A lost race must not shift the intervals that the group shares.
-            batcher.has_collided.store(false, Relaxed);
-        }
-        if is_member != self.is_aligned {
-            self.is_aligned = is_member;
-            batcher.cadence = self.membership.new_cadence();
         }
     }
 }

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::ages::CommitTimes;
 use super::attempts::{CloseReason, RetryIsolation};
 use super::inherited::InheritedBackoffs;
-use super::key_order::{DeliveryTurn, KeyOrder, QueueKind};
+use super::key_order::{DeliveryTurn, KeyOrder};
 use super::redelivery::{
     CopyBudget, DueTimes, RedeliveryCause, RedeliveryPriority, RedeliveryQueue, ScheduledRedelivery,
 };
@@ -384,7 +384,7 @@ impl DeliverySchedule {
         }
     }
 
-    /// Takes due redeliveries for the front of the only handler's queue. They bypass
+    /// Takes due redeliveries for the front of the consumer's buffer. They bypass
     /// [`Self::next`], so [`Self::deliver`] has to check their keys.
     #[inline]
     pub(crate) fn take_redeliveries_ahead(&mut self, max: usize) -> Option<Messages> {
@@ -426,7 +426,7 @@ impl DeliverySchedule {
     /// Returns the next step for the messages at the front of `chosen`; `None` if it is empty.
     fn step_for_chosen(&mut self) -> Option<DeliveryStep> {
         let mut chosen = mem::take(&mut self.chosen);
-        self.park_held(&mut chosen, usize::MAX, QueueKind::Drained);
+        self.park_held(&mut chosen, usize::MAX);
         self.chosen = chosen;
 
         if let Some(limit) = self.options.max_redeliveries {
@@ -551,13 +551,11 @@ impl DeliverySchedule {
 
     /// Parks the messages at the front of `queue` that must wait for their key. If any key is held,
     /// the front entry afterwards has at most `max` messages, all of which may be delivered now.
-    /// Returns how many messages were parked.
-    fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize, kind: QueueKind) -> usize {
-        let mut parked_count = 0;
+    fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
         while !self.key_order.is_idle()
             && let Some(next) = queue.pop_front()
         {
-            let (turn, count) = self.key_order.turn_of(&next, max, kind);
+            let (turn, count) = self.key_order.turn_of(&next, max);
             let (mut first, rest) = next.split_at(count);
             if !rest.is_empty() {
                 queue.push_front(rest);
@@ -575,46 +573,37 @@ impl DeliverySchedule {
             } else {
                 first
             };
-            parked_count += parked.len();
             self.key_order.park(parked, turn);
         }
-        parked_count
     }
 
-    /// Parks every message of a dispatched queue that must wait for its key, and returns their
-    /// number. One that stayed would overtake the parked ones once the key is released.
-    fn park_all_held(&mut self, queue: &mut VecDeque<Messages>) -> usize {
-        let mut parked_count = 0;
-        let mut unchecked = mem::take(queue);
-        loop {
-            parked_count += self.park_held(&mut unchecked, usize::MAX, QueueKind::Dispatched);
-            match unchecked.pop_front() {
-                Some(free) => queue.push_back(free),
-                None => return parked_count,
-            }
+    /// Undoes the delivery of messages, and lets them wait for their turn again.
+    pub(crate) fn take_back(&mut self, mut messages: Messages) {
+        self.undo_delivery(&messages);
+        self.counts.delivered -= messages.len() as u64;
+        if messages.redeliveries > 0 {
+            self.counts.redelivered -= messages.len() as u64;
         }
+        messages.is_counted = false;
+        // They are parked at once, or the buffer's later messages could overtake them.
+        let mut returned = VecDeque::from([messages]);
+        self.park_held(&mut returned, usize::MAX);
+        self.chosen.append(&mut returned);
     }
 
-    /// Takes up to `max` messages from a handler's queue. Skips messages that were acknowledged
-    /// meanwhile, belong to another consumer or wait for their key. Adds to `left` the number of
-    /// messages that have left the queue.
+    /// Takes up to `max` messages from the consumer's buffer. Skips messages that were acknowledged
+    /// meanwhile, belong to another consumer or wait for their key.
     pub(crate) fn deliver(
         &mut self,
         queue: &mut VecDeque<Messages>,
-        kind: QueueKind,
         max: usize,
-        left: &mut usize,
     ) -> Option<Messages> {
         self.hold_keys_of_timed_out();
         let mut messages = loop {
             // Keys that an earlier owner left on hold need no check here, since they were checked
             // before the dispatch.
             if self.has_held_keys {
-                let parked = self.park_held(queue, max, kind);
-                *left += parked;
-                if parked > 0 && kind == QueueKind::Dispatched {
-                    *left += self.park_all_held(queue);
-                }
+                self.park_held(queue, max);
             }
             let next = take_front(queue, max.max(1))?;
             if self.slots.hand_out(&next) {
@@ -626,7 +615,7 @@ impl DeliverySchedule {
                 for run in next.runs().rev() {
                     queue.push_front(run);
                 }
-            } else if let Some(part) = self.hand_out_part(&next, queue, left) {
+            } else if let Some(part) = self.hand_out_part(&next, queue) {
                 break part;
             }
         };
@@ -639,7 +628,6 @@ impl DeliverySchedule {
             self.start_ack_timeout(&messages, timeout);
         }
 
-        *left += messages.len();
         self.counts.delivered += messages.len() as u64;
         if messages.redeliveries > 0 {
             self.counts.redelivered += messages.len() as u64;
@@ -648,22 +636,16 @@ impl DeliverySchedule {
     }
 
     /// Hands out the first part of a run that a handler may still get, and puts the other such
-    /// parts back into `queue`. `left` grows by the number of messages that are skipped.
+    /// parts back into `queue`.
     fn hand_out_part(
         &mut self,
         run: &Messages,
         queue: &mut VecDeque<Messages>,
-        left: &mut usize,
     ) -> Option<Messages> {
         if !self.slots.delivers(run) {
-            *left += run.len();
             return None;
         }
-        let parts = self.slots.unacknowledged_parts(run);
-        let unacknowledged: usize = parts.iter().map(Messages::len).sum();
-        *left += run.len() - unacknowledged;
-
-        let mut parts = parts.into_iter();
+        let mut parts = self.slots.unacknowledged_parts(run).into_iter();
         let first = parts.next()?;
         for part in parts.rev() {
             queue.push_front(part);

@@ -96,7 +96,7 @@ impl DeliverySchedule {
     }
 
     /// Like [`Self::hold_keys`], for messages that were delivered. Later messages with their keys
-    /// may already be in a handler's queue.
+    /// may already be in the consumer's buffer.
     pub(super) fn hold_keys_of_failed(&mut self, messages: &Messages) {
         self.has_held_keys = true;
         self.hold_keys(messages);
@@ -135,26 +135,6 @@ impl DeliverySchedule {
         self.claim_for_dead_letters(&messages.redelivered())
     }
 
-    /// Returns the refused runs that must become dead letters before the consumer closes. This is
-    /// needed only if `max_redeliveries` is 0, because a consumer of an earlier release would then
-    /// give them another attempt.
-    pub(crate) fn claim_refused_for_dead_letters(&mut self) -> Vec<Messages> {
-        if self.options.max_redeliveries != Some(0) {
-            return Vec::new();
-        }
-        let refused = self
-            .redelivery
-            .runs(RedeliveryCause::Refusal)
-            .map(|(_, run)| run);
-        let dead: Vec<_> = refused
-            .filter(|run| run.failure == FailureKind::Refused)
-            .cloned()
-            .collect();
-        dead.into_iter()
-            .flat_map(|run| self.claim_for_dead_letters(&run.redelivered()))
-            .collect()
-    }
-
     /// Returns the runs that this consumer may turn into dead letters, and cancels their
     /// redelivery. Their slots are not released until the dead letters are committed. Messages of
     /// a revoked slot are left to the slot's next owner.
@@ -181,7 +161,7 @@ impl DeliverySchedule {
     }
 
     /// Decrements the delivery count of messages that never reached a handler.
-    pub(crate) fn undo_delivery(&mut self, messages: &Messages) {
+    pub(super) fn undo_delivery(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if self.slots.is_pending(slot, &offsets) {
                 self.redelivery.remove(slot, &offsets);

@@ -9,7 +9,7 @@ use super::*;
 use crate::command::{Batch, Notice, PreloadOptions};
 use crate::produce::notice::CheckpointOutcome;
 use crate::produce::options::ProducerOptions;
-use crate::produce::preload::{Writers, preload};
+use crate::produce::preload::preload;
 use crate::produce::producer::Producer;
 use crate::storage::{Purpose, ReadObserver};
 use s3mq_clock::Anchor;
@@ -121,16 +121,14 @@ async fn table_with_half_a_checkpoint(is_cleaned: bool) -> (Server, Lake) {
 async fn add_versions(lake: &Lake, versions: u64) {
     let options = PreloadOptions {
         versions,
+        producers: 1.try_into().unwrap(),
+        group_commit: false,
         checkpoint_interval: 0,
         columns: Vec::new(),
         append_to_existing: false,
         anchor: Anchor::now(),
     };
-    let writers = Writers {
-        producers: 1.try_into().unwrap(),
-        group_commit: false,
-    };
-    preload(lake, options, writers, || Some(b"1".to_vec()), |_| {})
+    preload(lake, options, || Some(b"1".to_vec()), |_| {})
         .await
         .unwrap();
 }

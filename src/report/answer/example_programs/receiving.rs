@@ -1,0 +1,169 @@
+//! The function `receive` of the example programs, which passes `count` messages to `handle`. It has
+//! as many handlers as the bench's consumer, and divides the messages among them in the same way.
+
+use super::library::Code;
+use crate::spec::options::Subscribed;
+use s3mq_queue::SubscriptionType;
+
+pub(super) struct Receiving {
+    /// Whole lines.
+    pub(super) imports: Code,
+    /// The functions, or while they are put together, the body of `receive`.
+    pub(super) code: Code,
+}
+
+/// `consumer` is the expression that prepares the consumer.
+pub(super) fn of_consumer(consumer: &Code) -> Receiving {
+    let Code { python, rust } = consumer;
+    let python = format!(
+        "def receive(count):
+    with {python} as consumer:
+        for message in itertools.islice(consumer, count):
+            handle(message)"
+    );
+    let rust = format!(
+        "async fn receive(queue: &Queue, count: usize) -> Result<()> {{
+    let mut consumer = {rust}.open().await?;
+    for _ in 0..count {{
+        handle(&consumer.receive().await?).await;
+    }}
+    Ok(())
+}}"
+    );
+    Receiving {
+        imports: Code::new("import itertools\n", ""),
+        code: Code { python, rust },
+    }
+}
+
+/// `subscription` is the expression that prepares the consumer.
+pub(super) fn of_subscription(subscription: &Code, subscribed: &Subscribed) -> Receiving {
+    let handling = if subscribed.receivers == 1 {
+        one_handler()
+    } else if subscribed.subscription_type == SubscriptionType::KeyShared {
+        handlers_by_key(subscribed.receivers, subscribed.receiver_queue_size)
+    } else {
+        any_free_handler(subscribed.receivers)
+    };
+    let python = format!(
+        "def receive(name, count):
+    with {} as subscription:
+{}",
+        subscription.python, handling.code.python
+    );
+    let rust = format!(
+        "async fn receive(queue: &Queue, name: &str, count: usize) -> Result<()> {{
+    let mut subscription = {}.open().await?;
+{}
+    subscription.close().await?;
+    Ok(())
+}}",
+        subscription.rust, handling.code.rust
+    );
+    Receiving {
+        imports: handling.imports,
+        code: Code { python, rust },
+    }
+}
+
+fn one_handler() -> Receiving {
+    let python = "        for message in itertools.islice(subscription, count):
+            handle(message)
+            message.ack()";
+    let rust = "    for _ in 0..count {
+        let message = subscription.receive().await?;
+        handle(&message).await;
+        message.ack();
+    }";
+    Receiving {
+        imports: Code::new("import itertools\n", ""),
+        code: Code::new(python, rust),
+    }
+}
+
+const IMPORTS_OF_THREADS: &str =
+    "import itertools\nimport threading\nfrom queue import Queue as Inbox\n";
+
+fn handlers_by_key(handlers: usize, queue_size: usize) -> Receiving {
+    let python = python_threads(
+        &format!(
+            "[Inbox({queue_size}) for _ in range({handlers})]  # A key always has the same thread."
+        ),
+        "inboxes[hash(message.key) % len(inboxes)]",
+    );
+    let rust = format!(
+        r#"    let mut inboxes = Vec::new();
+    let mut handlers = JoinSet::new();
+    for _ in 0..{handlers} {{
+        let (inbox, mut messages) = mpsc::channel::<Message>({queue_size});
+        inboxes.push(inbox);
+        handlers.spawn(async move {{
+            while let Some(message) = messages.recv().await {{
+                handle(&message).await;
+                message.ack();
+            }}
+        }});
+    }}
+    // A key always has the same handler.
+    let hasher = std::hash::RandomState::new();
+    for _ in 0..count {{
+        let message = subscription.receive().await?;
+        let hash = std::hash::BuildHasher::hash_one(&hasher, message.key());
+        let inbox = &inboxes[hash as usize % inboxes.len()];
+        inbox.send(message).await.expect("a handler has panicked");
+    }}
+    drop(inboxes);
+    handlers.join_all().await;"#
+    );
+    let rust_imports = "use tokio::sync::mpsc;\nuse tokio::task::JoinSet;\n";
+    Receiving {
+        imports: Code::new(IMPORTS_OF_THREADS, rust_imports),
+        code: Code { python, rust },
+    }
+}
+
+fn any_free_handler(handlers: usize) -> Receiving {
+    let python = python_threads(
+        &format!("[Inbox(1)] * {handlers}  # All threads share one inbox."),
+        "inboxes[0]",
+    );
+    let rust = format!(
+        "    let mut handlers = JoinSet::new();
+    for _ in 0..count {{
+        if handlers.len() == {handlers} {{
+            handlers.join_next().await;
+        }}
+        let message = subscription.receive().await?;
+        handlers.spawn(async move {{
+            handle(&message).await;
+            message.ack();
+        }});
+    }}
+    handlers.join_all().await;"
+    );
+    Receiving {
+        imports: Code::new(IMPORTS_OF_THREADS, "use tokio::task::JoinSet;\n"),
+        code: Code { python, rust },
+    }
+}
+
+/// A thread for each of the `inboxes`. `inbox_of_message` is the expression that chooses one.
+fn python_threads(inboxes: &str, inbox_of_message: &str) -> String {
+    format!(
+        "        inboxes = {inboxes}
+        threads = [threading.Thread(target=work, args=[inbox], daemon=True) for inbox in inboxes]
+        for thread in threads:
+            thread.start()
+        for message in itertools.islice(subscription, count):
+            {inbox_of_message}.put(message)
+        for inbox in inboxes:
+            inbox.put(None)
+        for thread in threads:
+            thread.join()
+
+def work(inbox):
+    while (message := inbox.get()) is not None:
+        handle(message)
+        message.ack()"
+    )
+}
