@@ -232,7 +232,7 @@ impl Call {
 /// their leases.
 pub(crate) async fn all_closed() {
     CLOSING.closed().await;
-    s3mq_queue::command::Lease::all_released().await;
+    s3mq_queue::admin::Lease::all_released().await;
 }
 
 /// Returns [`all_closed`] as a call.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDateTime, PyDelta, PyDict, PyInt, PyString, PyTuple};
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::{
     ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, Schema, StartAt, SubscriptionBuilder,
 };

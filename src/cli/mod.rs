@@ -97,7 +97,7 @@ pub fn main() -> ExitCode {
 /// Makes all threads share one heap, and gives the memory that this saves to the windows.
 fn prepare_for_heavy_topics() {
     s3mq_system::share_one_heap();
-    s3mq_queue::command::allow_wide_windows();
+    s3mq_queue::admin::s3::allow_wide_windows();
 }
 
 /// The `main` of a simulated process, which runs on the simulation's runtime.
@@ -199,7 +199,7 @@ fn run_on_new_runtime(command: Work) -> Result<Exit, Failure> {
         Ok(outcome) => outcome,
         Err(error) => Err(Failure::runtime(format!("a defect of s3mq: {error}"))),
     };
-    runtime.block_on(s3mq_queue::command::Lease::all_released());
+    runtime.block_on(s3mq_queue::admin::Lease::all_released());
 
     // The runtime is never shut down. A shutdown would wait for threads that are blocked by the
     // disk or the network. It would also drop tasks that threads of delta-rs's kernel wait for, and

@@ -16,7 +16,7 @@ use crate::spec::options::{DeadlineArgs, value_name};
 use crate::spec::setting::{Setting, SettingArg};
 use crate::tools::run_with_grace;
 use crate::transport::delta::{connect_offering_creation, connect_store};
-use s3mq_queue::command::{SharedPreflight, check_before_cleanup, check_store, ensure_bucket};
+use s3mq_queue::admin::s3::{SharedPreflight, check_before_cleanup, check_store, ensure_bucket};
 use s3mq_queue::storage::{
     Addressing, Backend, Config, ConfigError, LakePath, Needs, Overrides, Prefix, Store, Trust,
     UploadSettings,

@@ -7,9 +7,7 @@ use crate::base::amounts::counted;
 use crate::console::advice::{on_same_store, quoted};
 use crate::cost::Stored;
 use s3mq_queue::SubscriptionBehind;
-use s3mq_queue::command::{
-    CommitSummary, FileTotals, QueueSummary, RetentionOptions, RoundEffects,
-};
+use s3mq_queue::admin::{CommitSummary, FileTotals, QueueSummary, RetentionOptions, RoundEffects};
 
 /// The lines of `s3mq stats` about the queue itself.
 pub(crate) fn summary_lines(summary: &QueueSummary) -> Vec<String> {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::workload::MAX_BATCH_BYTES;
 use s3mq_queue::ProducerBuilder;
-use s3mq_queue::command::DELTALAKE_MAX_BATCH_BYTES;
+use s3mq_queue::deltalake_client::DELTALAKE_MAX_BATCH_BYTES;
 
 /// The code that writes and reads a Delta table.
 #[derive(

@@ -13,7 +13,7 @@ use crate::spec::options::{
     AUTO_INTERVAL, CommitInterval, FormatArgs, PollPolicy, Subscribed, SubscriptionArgs,
 };
 use crate::spec::workload::RowsInfo;
-use s3mq_queue::command::{GroupRule, Poll};
+use s3mq_queue::measure::{GroupRule, Poll};
 use s3mq_queue::{DataEncoding, SubscriptionName};
 
 /// What carries the messages.

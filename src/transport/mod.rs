@@ -32,10 +32,10 @@ use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 pub(crate) use receiver::{
     Closed, Delivery, Head, Lost, Received, Receiver, Seen, StreamRange, Until,
 };
-pub(crate) use s3mq_queue::command::Batcher;
+pub(crate) use s3mq_queue::measure::Batcher;
 // All transports use these types from the Delta queue, which are plain buffers and counters. With
 // separate types, the Delta transport would have to copy each batch.
-pub(crate) use s3mq_queue::command::{Appended, Batch, Cadence, EndOfStream, Stamps};
+pub(crate) use s3mq_queue::measure::{Appended, Batch, Cadence, EndOfStream, Stamps};
 pub(crate) use sender::{Acknowledged, Sender, Sent};
 
 /// Creates and removes the topics or tables that a sweep runs on.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::{ErrorKind, Remedy};
 
 use crate::support::common::TestStore;

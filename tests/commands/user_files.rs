@@ -84,7 +84,9 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
     let config =
         storage::Config::of_server(store.endpoint(), "samples", ACCESS_KEY, SECRET_KEY).unwrap();
     let samples = crate::support::common::connect(config).await;
-    s3mq_queue::command::ensure_bucket(&samples).await.unwrap();
+    s3mq_queue::admin::s3::ensure_bucket(&samples)
+        .await
+        .unwrap();
     // The file is too large for one request.
     let large = format!("{}\n", "x".repeat(999)).repeat(9_000) + "last";
     for (key, content) in [

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use clap::{Arg, CommandFactory};
 use s3mq::cli::Cli;
 use s3mq::fuzz::{Rate, Seconds};
-use s3mq_queue::command::user_text::{path_warning, printable};
+use s3mq_queue::admin::s3::user_text::{path_warning, printable};
 use s3mq_queue::storage::{Backend, Config, LakePath, Overrides, Prefix};
 
 use crate::support::harness::{Finished, S3mq, s3mq};

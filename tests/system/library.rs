@@ -5,7 +5,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use object_store::ObjectStoreExt;
 use s3mq_clock::Anchor;
-use s3mq_queue::command::{Batch, ProducerEpoch, Received, RetentionOptions};
+use s3mq_queue::admin::RetentionOptions;
+use s3mq_queue::measure::{Batch, ProducerEpoch, Received};
 use s3mq_queue::storage::{Backend, Config, Overrides, Store};
 use s3mq_queue::{Maintained, Queue};
 use s3mq_server::{Faults, Server};
@@ -266,7 +267,7 @@ print(sorted(counts))
     let follow = async |lake: &Queue| {
         // Whoever follows the log finds all that is left of it, before the next round and after it.
         for _ in 0..2 {
-            let mut consumer = reading(&lake).open().await.unwrap();
+            let mut consumer = reading(lake).open().await.unwrap();
             consumer.check_log();
             while let Some(received) = consumer.receive_stamped().await.unwrap() {
                 assert!(

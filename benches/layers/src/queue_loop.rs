@@ -9,7 +9,7 @@ use super::job::{IDLE_TIMEOUT, Job, Layer, Outcome, idle_failure, incomplete, sp
 use super::reading::Reading;
 use s3mq::cli::Failure;
 use s3mq::layers::Payload;
-use s3mq_queue::command::{Batch, PacedProducer, Received};
+use s3mq_queue::measure::{Batch, PacedProducer, Received};
 use s3mq_queue::{Queue, QueueConsumer, QueueSubscription, SubscriptionType};
 
 /// The number of different keys, if messages have keys.

@@ -7,7 +7,7 @@ use super::figures::{Comparison, Metric, Row};
 use super::job::{Job, Layer, Outcome};
 use s3mq::cli::VERSION;
 use s3mq::layers::Machine;
-use s3mq_queue::command::deltalake_version;
+use s3mq_queue::deltalake_client::deltalake_version;
 use s3mq_queue::storage::Store;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use super::{queue_loop, raw_loop, service, single_calls};
 use s3mq::cli::{Failure, say};
 use s3mq::layers::grouped;
 use s3mq_clock::Anchor;
-use s3mq_queue::command::measure_round_trips;
+use s3mq_queue::admin::s3::measure_round_trips;
 use s3mq_queue::storage::{LakePath, Store, Trip};
 use s3mq_queue::{Error, Queue};
 

@@ -213,7 +213,7 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
         &keys.secret_key,
     )
     .unwrap();
-    let store = s3mq_queue::command::connect(config, |_| None)
+    let store = s3mq_queue::admin::s3::connect(config, |_| None)
         .await
         .unwrap();
     let prefix: Prefix = "adhoc".parse().unwrap();

@@ -266,7 +266,7 @@ impl NoRecord {
 pub(crate) enum Obstacle {
     /// The table was created without this column.
     MissingColumn(OptionalColumn),
-    /// The table is append-only; see [`crate::command::RetentionOptions::clear_append_only`].
+    /// The table is append-only; see [`crate::admin::RetentionOptions::clear_append_only`].
     AppendOnly,
     /// Another process holds the lock of the prefix.
     LockHeld,

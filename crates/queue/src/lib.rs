@@ -83,7 +83,7 @@ pub use queue::{
     SubscriptionControl, TransactionalProducer, TransactionalProducerBuilder, prometheus_text,
 };
 #[doc(hidden)]
-pub use queue::{Loss, command};
+pub use queue::{admin, deltalake_client, measure};
 pub use retention::{Maintained, SubscriptionBehind};
 pub use s3mq_rows as rows;
 pub use s3mq_rows::Schema;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use clap::Args as ClapArgs;
 use indicatif::HumanBytes;
 use s3mq_queue::Queue;
-use s3mq_queue::command::{BackupDestination, BackupProgress, CopiedTable};
+use s3mq_queue::admin::{BackupDestination, BackupProgress, CopiedTable};
 use s3mq_queue::storage::LakePath;
 
 use crate::base::exit::{Exit, Failure};

@@ -13,7 +13,7 @@ use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::console::process::signals;
 use crate::console::terminal::{print_verbatim, print_wrapped};
 use crate::transport::delta::floor;
-use s3mq_queue::command::{check_conditions, check_if_match, measure_round_trips};
+use s3mq_queue::admin::s3::{check_conditions, check_if_match, measure_round_trips};
 use s3mq_queue::storage::{Conditions, Config, Prefix, RoundTrip, Trip, UploadSettings};
 
 /// Test that a store can carry a queue, and measure its round trips

@@ -17,7 +17,7 @@ use crate::run::roles::process::report_failure;
 use crate::spec::options::WriteArgs;
 use crate::transport::delta::connect_store;
 use s3mq_queue::Queue;
-use s3mq_queue::command::CheckpointOptions;
+use s3mq_queue::admin::CheckpointOptions;
 use s3mq_queue::storage::LakePath;
 
 /// Make the checkpoint of one version of a queue

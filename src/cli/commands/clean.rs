@@ -19,7 +19,7 @@ use crate::console::terminal::{eprint_warning, print_verbatim};
 use crate::run::launch::fleet;
 use crate::transport::delta::connect_store;
 use s3mq_queue::Queue;
-use s3mq_queue::command::Lease;
+use s3mq_queue::admin::Lease;
 use s3mq_queue::storage::{LakePath, Prefix};
 
 /// Delete what s3mq wrote: one queue, or everything below a prefix

@@ -17,7 +17,7 @@ use crate::run::roles::process::report_failure;
 use crate::spec::options::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{ErrorKind, Queue};
 

@@ -14,7 +14,7 @@ use crate::run::roles::process::until_stopped;
 use crate::spec::client::Client;
 use crate::spec::options::{MAX_PRELOADED_VERSIONS, WriteArgs};
 use crate::transport::delta::Preload;
-use s3mq_queue::command::{OptionalColumn, PreloadOptions};
+use s3mq_queue::measure::{OptionalColumn, PreloadOptions};
 use s3mq_queue::storage::{LakePath, Needs};
 
 /// Age a queue: add many versions to it, with data files of one message each

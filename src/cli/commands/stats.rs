@@ -14,7 +14,7 @@ use crate::console::terminal::{eprint_warning, print_json, print_verbatim};
 use crate::report::queue_text::{held_back_warning, summary_lines};
 use crate::report::text_table_pointing_to;
 use crate::transport::delta::connect_store;
-use s3mq_queue::command::SubscriptionStats;
+use s3mq_queue::admin::SubscriptionStats;
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{Error, ErrorKind, Queue, SubscriptionName};
 

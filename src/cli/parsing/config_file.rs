@@ -26,7 +26,7 @@ use crate::cli::given_file;
 use crate::console::terminal::eprint_warning;
 use crate::spec::kafka::Property;
 use crate::spec::setting::Setting;
-use s3mq_queue::command::user_text::trim_file_marks;
+use s3mq_queue::admin::s3::user_text::trim_file_marks;
 use s3mq_server::read_toml;
 
 pub(crate) const CONFIG: &str = "config";

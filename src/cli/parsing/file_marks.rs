@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 use super::options::name_in;
 use super::values::trim_choice;
-use s3mq_queue::command::user_text::trim_file_marks;
+use s3mq_queue::admin::s3::user_text::trim_file_marks;
 
 /// The prefixes of the environment variables that configure s3mq.
 const VARIABLE_PREFIXES: [&str; 4] = ["S3MQ_", "MINIO_S3_", "AWS_", "RUST_LOG"];

@@ -18,7 +18,7 @@ use crate::cli::storage;
 use crate::console::terminal::{eprint_note, eprint_warning};
 use crate::spec::assertion::Assertion;
 use crate::spec::setting::Setting;
-use s3mq_queue::command::user_text::path_warning;
+use s3mq_queue::admin::s3::user_text::path_warning;
 
 /// Finds the name among `names` that `typed` probably misspells. This is for the names that clap
 /// doesn't see: keys of a file, variables and the options of `--vary`.

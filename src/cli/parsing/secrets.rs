@@ -6,7 +6,7 @@ use clap::Arg;
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::cli::declarations::{ValueKind, declaration_of};
-use s3mq_queue::command::user_text::{
+use s3mq_queue::admin::s3::user_text::{
     ends_with_secret_name, printable, redact_address, redact_refused, redact_secrets,
     trim_file_marks,
 };

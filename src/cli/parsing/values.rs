@@ -15,7 +15,7 @@ use crate::cli::Cli;
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::cli::storage::variable;
 use s3mq_queue::StartAt;
-use s3mq_queue::command::user_text;
+use s3mq_queue::admin::s3::user_text;
 use s3mq_queue::storage::{LakePath, Prefix};
 
 /// Gives an option the value parser and the parsing rules that all options of its type share.

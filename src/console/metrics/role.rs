@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::base::measure::LatencySummary;
 use crate::results::events::{Event, SubscriptionSummary};
-use s3mq_queue::command::prometheus::{Metric, Page, catalog};
+use s3mq_queue::measure::{Metric, Page, catalog};
 
 const NO_LABELS: &str = "";
 

@@ -19,7 +19,8 @@ use crate::spec::client::Client;
 use crate::spec::options::DELETED_FILE_RETENTION;
 use crate::spec::prices::GIGABYTE;
 use s3mq_queue::ConsumerBuilder;
-use s3mq_queue::command::{CheckpointCost, RetentionOptions};
+use s3mq_queue::admin::RetentionOptions;
+use s3mq_queue::measure::CheckpointCost;
 
 /// The approximate bytes that one data file takes in a checkpoint.
 struct FileBytes {
@@ -389,9 +390,10 @@ mod tests {
     use crate::spec::tests::{info_of, rows_of};
     use crate::spec::workload::KeyColumn;
     use s3mq_clock::Anchor;
-    use s3mq_queue::command::PreloadOptions;
+    use s3mq_queue::Queue;
+    use s3mq_queue::admin::s3;
+    use s3mq_queue::measure::PreloadOptions;
     use s3mq_queue::storage::Config;
-    use s3mq_queue::{Queue, command};
     use s3mq_server::{Faults, Server};
 
     /// The bill of 1,500 messages a second, of 400 bytes each.
@@ -500,7 +502,7 @@ mod tests {
             &keys.secret_key,
         )
         .unwrap();
-        let store = command::connect(config, |_| None).await.unwrap();
+        let store = s3::connect(config, |_| None).await.unwrap();
         let queue = Queue::at(&store, "t".parse().unwrap()).unwrap();
         let options = RetentionOptions::new(Duration::from_secs(86_400));
 

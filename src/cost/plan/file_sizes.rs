@@ -13,7 +13,7 @@ use crate::base::units::Rate;
 use crate::spec::info::RunInfo;
 use crate::spec::workload::compression::SAMPLE_START_US;
 use crate::spec::workload::{MessageKeys, Payload, Records, Sampling, footer_bytes};
-use s3mq_queue::command::Batch;
+use s3mq_queue::measure::Batch;
 
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;

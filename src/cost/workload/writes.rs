@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::GroupRule;
+use s3mq_queue::measure::GroupRule;
 
 use super::Deployment;
 use crate::base::units::{Rate, grouped};

@@ -15,7 +15,7 @@ use crate::spec::workload::{
     MAX_COMPRESSION_RATIO, Padding, Payload, PayloadFormat, Records, RowTable, RowsInfo,
     STAMP_BYTES,
 };
-use s3mq_queue::command::{DataFormat, OptionalColumn};
+use s3mq_queue::measure::{DataFormat, OptionalColumn};
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// None of the supported compressors finds repetitions that are further apart than this.

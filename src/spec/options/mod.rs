@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::units::{Seconds, parse_ms, parse_number};
 use crate::spec::setting::{Setting, SettingArg};
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::storage::Prefix;
 
 pub(crate) use conflict::FlagConflict;
@@ -116,7 +116,7 @@ pub struct DeadlineArgs {
 pub(crate) const DEFAULT_COMMIT_MS: u64 = 1000;
 
 /// The shortest commit interval, which `auto` uses.
-pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::command::Cadence::MIN_INTERVAL;
+pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::measure::Cadence::MIN_INTERVAL;
 
 /// How often producers commit.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{CommitInterval, FlagConflict};
 use crate::base::units::parse_ms;
 use crate::spec::setting::{Setting, SettingArg};
-use s3mq_queue::command::Poll;
+use s3mq_queue::measure::Poll;
 
 /// When a consumer asks for the next version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]

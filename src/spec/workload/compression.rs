@@ -1,7 +1,7 @@
 //! Measures how well messages compress when many of them stand one after another. Parquet's
 //! encodings and columns play no part in that ratio, and neither does the commit interval.
 
-use s3mq_queue::command::{Batch, DataFormat};
+use s3mq_queue::measure::{Batch, DataFormat};
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The due time of a sample's first generated message. It is fixed, so that plans repeat.

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::record_keys::{KeyStats, RecordKeys};
-use s3mq_queue::command::Batch;
+use s3mq_queue::measure::Batch;
 
 /// How often each key is drawn.
 #[derive(

@@ -31,10 +31,10 @@ pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
 
 /// The default maximum size of a batch, in bytes of messages. Only a batch of a single message may
 /// be larger.
-pub const MAX_BATCH_BYTES: usize = s3mq_queue::command::Cadence::MAX_BATCH_BYTES;
+pub const MAX_BATCH_BYTES: usize = s3mq_queue::measure::Cadence::MAX_BATCH_BYTES;
 
 /// The largest number of messages in a batch.
-pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::command::Cadence::MAX_BATCH_MESSAGES;
+pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::measure::Cadence::MAX_BATCH_MESSAGES;
 
 /// The approximate overhead of a data file, in bytes. Messages that are rows use
 /// `RowsInfo::footer_bytes` instead.

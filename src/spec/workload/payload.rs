@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn each_codec_shrinks_messages_by_their_compression_ratio() {
         use s3mq_queue::DataCompression;
-        use s3mq_queue::command::{Batch, DataFormat};
+        use s3mq_queue::measure::{Batch, DataFormat};
 
         for (size, ratio) in [
             (100, 3.0),

@@ -9,7 +9,7 @@ use super::{RowsInfo, Sampling, footer_bytes};
 pub(crate) use crate::base::input::PayloadFormat;
 use crate::base::input::{self, MAX_MESSAGE_BYTES, Splitter};
 use crate::base::units::grouped;
-use s3mq_queue::command::{Batch, DataFormat};
+use s3mq_queue::measure::{Batch, DataFormat};
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The size of the chunks in which a file is fed to the record splitter.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Records;
 use s3mq_queue::Schema;
-use s3mq_queue::command::{Batch, DataFormat};
+use s3mq_queue::measure::{Batch, DataFormat};
 use s3mq_queue::rows::{RowBuilder, RowError, SchemaError, Stats};
 
 const DUE_US: &str = "due_us";

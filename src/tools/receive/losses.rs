@@ -2,7 +2,8 @@
 
 use crate::base::units::grouped;
 use crate::console::terminal::eprint_warning;
-use s3mq_queue::{Error, Loss};
+use s3mq_queue::Error;
+use s3mq_queue::admin::Loss;
 
 #[derive(Default)]
 pub(super) struct Losses {

@@ -26,7 +26,7 @@ use crate::base::units::{Seconds, count, parse_ms};
 use crate::console::metrics::MetricsArgs;
 use crate::console::terminal::eprint_warning;
 use crate::spec::setting::{Setting, SettingArg};
-use s3mq_queue::command::Problem;
+use s3mq_queue::admin::Problem;
 use s3mq_queue::{
     Error, ErrorKind, MessageBatch, Queue, QueueConsumer, QueueSubscription, StartAt,
     SubscriptionControl, SubscriptionName, SubscriptionType,

@@ -21,7 +21,7 @@ use crate::base::units::grouped;
 use crate::console::metrics::MetricsArgs;
 use crate::spec::options::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::spec::workload::UNSTAMPED_PRODUCER;
-use s3mq_queue::command::MakeCheckpoint;
+use s3mq_queue::admin::MakeCheckpoint;
 use s3mq_queue::{DataCompression, ErrorKind, ProducerBuilder, Queue, Schema};
 
 /// How input becomes messages.

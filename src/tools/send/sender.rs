@@ -19,7 +19,7 @@ use crate::base::input::{
     LineDoubt, MAX_MESSAGE_BYTES, PayloadFormat, Splitter, split_quoted_field,
 };
 use crate::console::terminal::eprint_warning;
-use s3mq_queue::command::Unconfirmed;
+use s3mq_queue::admin::Unconfirmed;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
 

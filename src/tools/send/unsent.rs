@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 
-use s3mq_queue::command::Unconfirmed;
+use s3mq_queue::admin::Unconfirmed;
 
 use super::SendOptions;
 use super::bad_messages::InputMessage;

@@ -4,7 +4,7 @@ use crate::spec::TableSpec;
 use crate::spec::client::Client;
 use crate::spec::options::{FormatArgs, Subscribed};
 use crate::spec::settings::{ConsumerSettings, ProducerSettings};
-use s3mq_queue::command::Poll;
+use s3mq_queue::measure::Poll;
 use s3mq_queue::{ConsumerBuilder, ProducerBuilder, Queue, SubscriptionBuilder};
 
 pub(super) fn producer(
@@ -94,7 +94,7 @@ pub(super) fn subscription(
 #[cfg(test)]
 mod tests {
     use s3mq_queue::SubscriptionType;
-    use s3mq_queue::command::connect;
+    use s3mq_queue::admin::s3::connect;
     use s3mq_queue::storage::Config;
 
     use super::*;

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::spec::client::Client;
-use s3mq_queue::command::{DeltalakeConsumer, Received};
+use s3mq_queue::deltalake_client::DeltalakeConsumer;
+use s3mq_queue::measure::Received;
 use s3mq_queue::{ConsumerBuilder, Error, QueueConsumer};
 
 pub(super) enum Consumer {

@@ -6,7 +6,7 @@ use std::iter::repeat;
 
 use crate::spec::workload::due_us;
 use crate::transport::{Delivery, Head, Lost, StreamRange};
-use s3mq_queue::command::LostFile;
+use s3mq_queue::measure::LostFile;
 use s3mq_queue::{MessageBatch, Position};
 
 /// Rows of one data file.

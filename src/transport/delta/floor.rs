@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::console::terminal::eprint_warning;
 use crate::results::hosts::RoundTrips;
-use s3mq_queue::command::measure_round_trips;
+use s3mq_queue::admin::s3::measure_round_trips;
 use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
 
 /// The size of the objects that round trips are measured with.

@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep_until};
 
 use crate::spec::options::{Subscribed, WorkTime};
-use s3mq_queue::command::Received;
+use s3mq_queue::measure::Received;
 use s3mq_queue::{Error, MessageBatch, QueueSubscription, SubscriptionType};
 
 /// The resolution of tokio's timer.

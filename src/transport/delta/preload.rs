@@ -13,7 +13,7 @@ use crate::spec::TableSpec;
 use crate::spec::role::Role;
 use s3mq_clock::{Anchor, monotonic_ns};
 use s3mq_queue::Queue;
-use s3mq_queue::command::{OptionalColumn, PreloadOptions};
+use s3mq_queue::measure::{OptionalColumn, PreloadOptions};
 
 /// Returns the message for the next commit: the current time in Unix seconds. Returns `None` once
 /// `stop` is cancelled, which ends the preload.

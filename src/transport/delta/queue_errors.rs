@@ -6,7 +6,7 @@ use std::io;
 use crate::base::exit::{Exit, Failure};
 use crate::console::advice::{is_given, may_advise, on_same_store};
 use s3mq_queue::Error;
-use s3mq_queue::command::Problem;
+use s3mq_queue::admin::Problem;
 
 /// Why the consumer role failed.
 #[derive(Debug, thiserror::Error)]

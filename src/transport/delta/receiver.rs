@@ -19,7 +19,7 @@ use crate::spec::settings::ConsumerSettings;
 use crate::transport::receiver::say_skipped;
 use crate::transport::{Closed, Delivery, Health, Received, Receiver};
 use s3mq_clock::Anchor;
-use s3mq_queue::command::Received as Item;
+use s3mq_queue::measure::Received as Item;
 use s3mq_queue::{ConsumerBuilder, Error, Queue, StartAt};
 
 pub(super) struct TableReceiver {

@@ -9,9 +9,8 @@ use crate::spec::TableSpec;
 use crate::spec::client::Client;
 use crate::spec::role::Kind;
 use crate::transport::{Acknowledged, Health, Sender, Sent};
-use s3mq_queue::command::{
-    Batch, Batcher, CheckpointOutcome, DeltalakeProducer, Notice, PacedProducer,
-};
+use s3mq_queue::deltalake_client::DeltalakeProducer;
+use s3mq_queue::measure::{Batch, Batcher, CheckpointOutcome, Notice, PacedProducer};
 use s3mq_queue::{Error, ProducerBuilder, Queue};
 
 pub(crate) struct TableSender {

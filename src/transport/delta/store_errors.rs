@@ -3,18 +3,19 @@
 
 use crate::base::exit::Failure;
 use crate::console::advice::may_advise;
+use s3mq_queue::admin::s3;
 use s3mq_queue::storage::{Config, ConfigError, Store};
-use s3mq_queue::{Error, Remedy, command};
+use s3mq_queue::{Error, Remedy};
 
 /// Connects to a store. The advice in the store's errors will name s3mq's command-line options.
 pub(crate) async fn connect_store(config: Config) -> Result<Store, Error> {
-    command::connect(config, wording).await
+    s3::connect(config, wording).await
 }
 
 /// Like [`connect_store`], but errors may suggest `--create-bucket`, so the caller must support
 /// that flag.
 pub(crate) async fn connect_offering_creation(config: Config) -> Result<Store, Error> {
-    command::connect(config, wording_with_creation).await
+    s3::connect(config, wording_with_creation).await
 }
 
 fn wording_with_creation(remedy: Remedy) -> Option<&'static str> {

@@ -19,7 +19,7 @@ use crate::spec::TableSpec;
 use crate::spec::options::Subscribed;
 use crate::spec::role::Kind;
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
-use s3mq_queue::command::Received as Item;
+use s3mq_queue::measure::Received as Item;
 use s3mq_queue::{
     Error, ErrorKind, Queue, QueueSubscription, SubscriptionBuilder, SubscriptionControl,
     WaitReason,

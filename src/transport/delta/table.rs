@@ -15,7 +15,7 @@ use crate::spec::settings::{ConsumerSettings, ProducerSettings};
 use crate::spec::{RunSpec, TableSpec};
 use crate::transport::{ReceiverOf, Report, Topic};
 use s3mq_queue::Queue;
-use s3mq_queue::command::MakeCheckpoint;
+use s3mq_queue::admin::MakeCheckpoint;
 use s3mq_queue::storage::{LakePath, Store};
 
 pub(crate) struct Table {

@@ -14,7 +14,7 @@ use crate::results::result::FaultCount;
 use crate::spec::RunSpec;
 use crate::spec::workload::own_stamp_us;
 use crate::transport::Transport;
-use s3mq_queue::command::{Foreign, Lease};
+use s3mq_queue::admin::{Foreign, Lease};
 use s3mq_queue::storage::{Prefix, Store};
 use s3mq_queue::{Error, ErrorKind, Queue};
 use s3mq_server::Server;

@@ -11,7 +11,7 @@ use crate::base::units::Seconds;
 use crate::console::process::child::{Child, ChildEvent};
 use crate::console::terminal::{eprint_warning, print_event};
 use crate::results::events::{Event, Requests};
-use s3mq_queue::command::{CheckpointOptions, MakeCheckpoint, RetentionOptions};
+use s3mq_queue::admin::{CheckpointOptions, MakeCheckpoint, RetentionOptions};
 
 /// The requests that a checkpoint took, and its outcome, as [`MakeCheckpoint`] returns them.
 type Checkpointed = (Requests, Result<(), String>);

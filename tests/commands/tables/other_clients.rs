@@ -10,7 +10,7 @@ use crate::support::common::streams::*;
 use crate::support::common::{TestStore, fresh_path};
 use crate::support::tables::s3mq_on;
 use rustix::process::{Pid, Signal, kill_process};
-use s3mq_queue::command::Received;
+use s3mq_queue::measure::Received;
 use s3mq_server::{Config, Faults, Server};
 
 fn s3mq(store: &TestStore, arguments: &[&str]) -> Command {

@@ -17,8 +17,8 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, TestRng, TestRunner};
 use s3mq_queue::Queue;
-use s3mq_queue::command::Batch;
-use s3mq_queue::command::Problem;
+use s3mq_queue::admin::Problem;
+use s3mq_queue::measure::Batch;
 use uuid::Uuid;
 
 on_every_store!(

@@ -1,7 +1,7 @@
 //! The snippets of `docs/rows.md`. `scripts/trials/spark.py` runs those for Spark.
 
 use s3mq_queue::Queue;
-use s3mq_queue::command::Received;
+use s3mq_queue::measure::Received;
 
 use crate::support::common::TestStore;
 use crate::support::common::python::run_python;

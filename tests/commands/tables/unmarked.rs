@@ -1,7 +1,7 @@
 //! What a bench does with a table that lacks its mark, as those of releases before 0.1.5 do.
 
 use s3mq_queue::Queue;
-use s3mq_queue::command::Batch;
+use s3mq_queue::measure::Batch;
 
 use crate::support::common::TestStore;
 use crate::support::common::streams::{data_files, producer};

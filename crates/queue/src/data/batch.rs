@@ -155,7 +155,7 @@ impl Batch {
 
     /// Sets the key of the message that was pushed last. If one message of a batch gets this call,
     /// every message needs it or [`Self::push_no_key`]. The producer must be opened with
-    /// [`OptionalColumn::Key`](crate::command::OptionalColumn::Key).
+    /// [`OptionalColumn::Key`](crate::measure::OptionalColumn::Key).
     pub fn push_key(&mut self, key: impl Display) {
         let keys = self.keys.get_or_insert_with(|| Keys::after(0));
         // Writing to a `String` can't fail.
@@ -187,7 +187,7 @@ impl Batch {
 
     /// Sets the due time of the last pushed message, in Unix microseconds, for consumers that
     /// measure latency. Either all messages of a batch have a due time, or none. The
-    /// producer must be opened with [`OptionalColumn::DueUs`](crate::command::OptionalColumn::DueUs).
+    /// producer must be opened with [`OptionalColumn::DueUs`](crate::measure::OptionalColumn::DueUs).
     pub fn push_due_us(&mut self, us: i64) {
         self.due_us.push(us);
     }

@@ -12,10 +12,14 @@
 //! The only types of a dependency in this API are Arrow's, for rows.
 
 #[doc(hidden)]
-pub mod command;
+pub mod admin;
 mod consumer;
+#[doc(hidden)]
+pub mod deltalake_client;
 mod error;
 mod maintenance;
+#[doc(hidden)]
+pub mod measure;
 mod message;
 mod metrics;
 mod options;
@@ -33,7 +37,7 @@ use std::time::Duration;
 use s3mq_rows::Schema;
 
 pub use self::consumer::{ConsumerBuilder, ConsumerControl, QueueConsumer};
-pub use self::error::{Error, Loss};
+pub use self::error::Error;
 pub use self::maintenance::MaintenanceBuilder;
 pub use self::message::{Message, MessageBatch};
 pub use self::metrics::{ConsumerMetrics, ProducerMetrics, StoreMetrics};

@@ -12,7 +12,7 @@ use s3mq_testkit::bucket::{self, Objects};
 use serde_json::Value;
 
 use super::RETENTION;
-use crate::command::LostFile;
+use crate::measure::LostFile;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {

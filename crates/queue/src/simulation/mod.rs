@@ -33,13 +33,14 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
-use crate::command::*;
+use crate::admin::*;
 use crate::consume::consumer::Consumer;
 use crate::consume::options::ConsumerOptions;
 use crate::consume::options::Start;
 use crate::consume::received::Received;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
+use crate::measure::*;
 use crate::produce::options::ProducerOptions;
 use crate::produce::producer::Producer;
 use crate::produce::transactions::{Transaction, TransactionWriter};

@@ -159,7 +159,7 @@ mod tests {
     use s3mq_server::Server;
 
     use super::*;
-    use crate::command::Batch;
+    use crate::measure::Batch;
     use crate::produce::options::ProducerOptions;
     use crate::produce::producer::Producer;
 

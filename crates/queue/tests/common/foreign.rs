@@ -6,7 +6,7 @@ use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use object_store::path::Path;
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
-use s3mq_queue::command::{LostFile, Received};
+use s3mq_queue::measure::{LostFile, Received};
 use s3mq_queue::{Queue, QueueConsumer};
 
 use super::TestStore;

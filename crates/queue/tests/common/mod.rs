@@ -28,7 +28,7 @@ fn required(variable: &str, what: &str) -> std::ffi::OsString {
 
 /// Opens a new connection, which counts its own requests.
 pub async fn connect(config: Config) -> Store {
-    s3mq_queue::command::connect(config, |_| None)
+    s3mq_queue::admin::s3::connect(config, |_| None)
         .await
         .unwrap()
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use s3mq_queue::command::{Batch, Notice, PacedProducer, ProducerEpoch, Received};
+use s3mq_queue::measure::{Batch, Notice, PacedProducer, ProducerEpoch, Received};
 use s3mq_queue::{ConsumerBuilder, Error, ProducerBuilder, Queue, QueueConsumer};
 use tokio::sync::mpsc;
 

@@ -5,7 +5,8 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use s3mq_queue::{CloseReason, Loss, Position};
+use s3mq_queue::admin::Loss;
+use s3mq_queue::{CloseReason, Position};
 use serde_json::Value;
 
 use crate::history::{Answer, Trouble, Worker};

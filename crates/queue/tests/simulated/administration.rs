@@ -4,9 +4,9 @@ use std::future::pending;
 use std::num::NonZeroU16;
 
 use s3mq_queue::ErrorKind;
-use s3mq_queue::command::{
-    PreloadOptions, Problem, check_if_match, check_store, ensure_bucket, measure_round_trips,
-};
+use s3mq_queue::admin::Problem;
+use s3mq_queue::admin::s3::{check_if_match, check_store, ensure_bucket, measure_round_trips};
+use s3mq_queue::measure::PreloadOptions;
 use s3mq_queue::storage::{Needs, Trip};
 
 use crate::common::TestStore;

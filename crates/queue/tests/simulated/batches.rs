@@ -1,6 +1,6 @@
 //! The roles of a bench work with whole batches, which must fit their table.
 
-use s3mq_queue::command::Batch;
+use s3mq_queue::measure::Batch;
 use s3mq_queue::{ProducerBuilder, Queue};
 
 use crate::common::TestStore;

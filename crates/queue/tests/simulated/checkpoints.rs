@@ -6,7 +6,7 @@ use arrow_select::concat::concat_batches;
 use object_store::ObjectStoreExt;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::file::properties::WriterProperties;
-use s3mq_queue::command::{CheckpointOutcome, Notice, Received};
+use s3mq_queue::measure::{CheckpointOutcome, Notice, Received};
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{Queue, StartAt};
 use serde_json::json;

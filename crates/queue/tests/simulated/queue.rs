@@ -4,7 +4,7 @@ use std::assert_matches;
 use std::time::Duration;
 
 use futures::FutureExt;
-use s3mq_queue::command::{LostFile, Received};
+use s3mq_queue::measure::{LostFile, Received};
 use s3mq_queue::{DataEncoding, ErrorKind, ProducerBuilder, Queue, QueueProducer, StartAt};
 use serde_json::json;
 use tokio::task::JoinSet;

@@ -1,6 +1,7 @@
 //! What expires and what stays, on every store.
 
-use s3mq_queue::command::{Received, RetentionOptions};
+use s3mq_queue::admin::RetentionOptions;
+use s3mq_queue::measure::Received;
 use s3mq_queue::{ErrorKind, Queue, Remedy};
 use serde_json::Value;
 

@@ -37,8 +37,8 @@ use crate::spec::variant::Variant;
 use crate::spec::workload::{Payload, Records, RowTable, RowsInfo};
 use crate::spec::{PayloadFile, TransportKind};
 use s3mq_queue::SubscriptionType;
-use s3mq_queue::command::deltalake_version;
-use s3mq_queue::command::user_text::redact_secrets;
+use s3mq_queue::admin::s3::user_text::redact_secrets;
+use s3mq_queue::deltalake_client::deltalake_version;
 
 /// What each rate is run with, and on which store.
 #[derive(Clone, Debug, ClapArgs)]

@@ -4,7 +4,8 @@
 use super::TABLE;
 use crate::spec::{TableSpec, Topic};
 use s3mq_queue::DataCompression;
-use s3mq_queue::command::{Poll, deltalake_version};
+use s3mq_queue::deltalake_client::deltalake_version;
+use s3mq_queue::measure::Poll;
 
 /// The program for a run with the default settings. The tests compile it.
 const TEMPLATE: &str = include_str!("deltalake_program.rs");

@@ -8,7 +8,7 @@ use super::receiving::{self, Receiving};
 use super::{Message, ROW_FILE, SCHEMA_FILE, TABLE, given_group_commit};
 use crate::spec::options::{CommitInterval, Subscribed, value_name};
 use crate::spec::{RunSpec, TableSpec};
-use s3mq_queue::command::Poll;
+use s3mq_queue::measure::Poll;
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The types of `s3mq_queue` that the Rust program may have to import.

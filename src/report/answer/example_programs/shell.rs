@@ -5,7 +5,7 @@ use crate::spec::TableSpec;
 use crate::spec::info::RunInfo;
 use crate::spec::options::{CommitInterval, Subscribed, value_name};
 use s3mq_queue::DataCompression;
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 
 /// The commands that send, receive and maintain the table, one on each line.
 pub(super) fn commands(info: &RunInfo, table: &TableSpec, message: &Message) -> String {

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use s3mq_queue::{Queue, storage};
 
-use s3mq_queue::command::Poll;
+use s3mq_queue::measure::Poll;
 
 use super::tables::Bench;
 use super::*;

@@ -1,7 +1,7 @@
 //! Whether the measuring is right: time that is added to one kind of request shows in the stage
 //! that waits for it, and nowhere else.
 
-use s3mq_queue::command::measure_round_trips;
+use s3mq_queue::admin::s3::measure_round_trips;
 use s3mq_queue::storage::Trip;
 
 use super::tables::{Bench, Finished};

@@ -146,7 +146,7 @@ impl Runs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use s3mq_queue::command::ProducerStamps;
+    use s3mq_queue::measure::ProducerStamps;
     use strum::VariantArray;
 
     /// The means of the stages of one message with these ten stamps after it was due.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 
 use super::*;
 use crate::support::common::deletion_vectors::*;

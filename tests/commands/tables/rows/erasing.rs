@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use s3mq_queue::StartAt;
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::rows::Schema;
 
 use super::*;

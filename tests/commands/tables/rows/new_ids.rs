@@ -1,6 +1,6 @@
 //! Subscriptions of a table to which another client gives a new id.
 
-use s3mq_queue::command::CheckpointOptions;
+use s3mq_queue::admin::CheckpointOptions;
 
 use super::*;
 use crate::support::common::streams::clean;

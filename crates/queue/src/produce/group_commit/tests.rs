@@ -128,7 +128,7 @@ async fn who_finds_its_file_committed_follows() {
     assert_eq!(group.tip.get().version, 9);
     assert_eq!(group.leader, Some(origin(2, 0).by));
 
-    let end = crate::command::EndOfStream {
+    let end = crate::measure::EndOfStream {
         by: origin(2, 0).by,
         count: 10,
         committed_us: None,

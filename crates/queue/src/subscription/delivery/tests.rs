@@ -350,8 +350,8 @@ fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
 #[test]
 fn a_copy_of_a_member_s_messages_has_their_stamps() {
     let mut file = Arc::into_inner(messages(1, &[9, 3, 9, 5, 3]).batch).unwrap();
-    file.stamps = Some(crate::command::Stamps {
-        producer: crate::command::ProducerStamps::parse("0 0 0 0 0:10,1:11,2:12,3:13,4:14")
+    file.stamps = Some(crate::measure::Stamps {
+        producer: crate::measure::ProducerStamps::parse("0 0 0 0 0:10,1:11,2:12,3:13,4:14")
             .unwrap(),
         commit_sent_us: 0,
         discovered_us: 0,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use s3mq_queue::Loss;
+use s3mq_queue::admin::Loss;
 
 use super::{Checked, Oracle};
 use crate::record::{Message, NEVER, Reading};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray};
 use parquet::arrow::ArrowWriter;
-use s3mq_queue::command::{CheckpointOptions, RetentionOptions};
+use s3mq_queue::admin::{CheckpointOptions, RetentionOptions};
 use serde_json::{Value, json};
 
 use super::World;

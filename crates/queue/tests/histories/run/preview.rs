@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_testkit::bucket::{Bucket, Connection, Objects};
 
 use super::store::{actions, version_of};

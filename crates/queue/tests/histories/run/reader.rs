@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use s3mq_queue::{Error, ErrorKind, Loss, StartAt};
+use s3mq_queue::admin::Loss;
+use s3mq_queue::{Error, ErrorKind, StartAt};
 use tokio::time::timeout;
 
 use super::{POLL_INTERVAL, World};

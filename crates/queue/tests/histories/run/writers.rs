@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::{Confirmation, Error, QueueProducer};
 use s3mq_testkit::bucket::{Connection, Effect};
 use tokio::time::{sleep, timeout};

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
 use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt};
 use tokio::time::sleep;

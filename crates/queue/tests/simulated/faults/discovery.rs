@@ -148,7 +148,7 @@ async fn an_old_table_has_small_directories_and_its_idle_log_is_not_listed() {
     let store = TestStore::embedded().await;
     let writer = connect(&store).await;
     let reader = connect(&store).await;
-    let options = s3mq_queue::command::PreloadOptions {
+    let options = s3mq_queue::measure::PreloadOptions {
         producers: NonZeroU16::new(2).unwrap(),
         group_commit: true,
         ..preload_options(1_100, 1_000)

@@ -20,7 +20,7 @@ use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::RowAccessor;
-use s3mq_queue::command::ProducerEpoch;
+use s3mq_queue::measure::ProducerEpoch;
 use s3mq_queue::{Error, ErrorKind, Queue};
 use s3mq_server::Server;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use s3mq_queue::command::check_store;
+use s3mq_queue::admin::s3::check_store;
 use s3mq_queue::storage::Needs;
 
 use super::{Faulty, rule};
@@ -64,7 +64,7 @@ async fn a_denied_put_says_nothing_about_if_match() {
     let store = crate::common::TestStore::of_server(server).await;
     let prefix = "denied".parse().unwrap();
     let never = Box::pin(std::future::pending());
-    let checked = s3mq_queue::command::check_conditions(&store.store, &prefix, never).await;
+    let checked = s3mq_queue::admin::s3::check_conditions(&store.store, &prefix, never).await;
     let error = checked.unwrap_err().to_string();
     assert!(error.contains("403"), "{error}");
 }

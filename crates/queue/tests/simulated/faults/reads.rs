@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::{LostFile, Received, RetentionOptions};
+use s3mq_queue::admin::RetentionOptions;
+use s3mq_queue::measure::{LostFile, Received};
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ErrorKind, Queue, QueueConsumer};
 

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use s3mq_queue::Maintained;
-use s3mq_queue::command::{CheckpointOptions, RetentionOptions};
+use s3mq_queue::admin::{CheckpointOptions, RetentionOptions};
 use s3mq_queue::{ProducerBuilder, Queue, QueueProducer, Schema, StartAt, SubscriptionType};
 use s3mq_testkit::bucket::{Bucket, Connection, Counts, Frozen, Of};
 use serde_json::{Value, json};

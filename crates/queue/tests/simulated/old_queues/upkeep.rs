@@ -2,7 +2,7 @@
 
 use object_store::ObjectStoreExt;
 use s3mq_queue::ErrorKind;
-use s3mq_queue::command::Lease;
+use s3mq_queue::admin::Lease;
 use s3mq_testkit::{S3, elapsed};
 
 use super::*;

@@ -8,7 +8,8 @@ use arrow_array::{
 };
 use parquet::basic::{BrotliLevel, Compression, Encoding, GzipLevel, ZstdLevel};
 use parquet::file::properties::{WriterProperties, WriterVersion};
-use s3mq_queue::{ErrorKind, Loss, Queue, QueueConsumer};
+use s3mq_queue::admin::Loss;
+use s3mq_queue::{ErrorKind, Queue, QueueConsumer};
 
 use crate::common::TestStore;
 use crate::common::foreign::{FIELDS, messages, put_file};

@@ -4,7 +4,8 @@
 use std::assert_matches;
 use std::time::Duration;
 
-use s3mq_queue::command::{CheckpointOptions, Received};
+use s3mq_queue::admin::CheckpointOptions;
+use s3mq_queue::measure::Received;
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ErrorKind, Queue, StartAt};
 

@@ -2,7 +2,7 @@
 
 use std::assert_matches;
 
-use s3mq_queue::command::Received;
+use s3mq_queue::measure::Received;
 use s3mq_queue::{ErrorKind, StartAt};
 
 use crate::common::TestStore;

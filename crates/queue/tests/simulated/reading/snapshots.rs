@@ -1,6 +1,6 @@
 //! Tables whose log can't deliver their rows.
 
-use s3mq_queue::command::CheckpointOptions;
+use s3mq_queue::admin::CheckpointOptions;
 use s3mq_queue::{ErrorKind, Queue, StartAt, SubscriptionType};
 
 use super::columns::{file, strings};

@@ -1,7 +1,5 @@
 //! Tables of other writers, and other writers' changes to a table while it is read.
 
-use std::time::Duration;
-
 use s3mq_queue::{Error, ErrorKind, Queue};
 
 use crate::common::TestStore;

@@ -1,6 +1,6 @@
 //! A consumer that asks for the end of the log tells a quiet table from one that was made anew.
 
-use s3mq_queue::command::Received;
+use s3mq_queue::measure::Received;
 
 use crate::common::TestStore;
 use crate::support::*;

@@ -4,7 +4,7 @@ use std::assert_matches;
 use std::time::Duration;
 
 use s3mq_queue::StartAt;
-use s3mq_queue::command::RetentionOptions;
+use s3mq_queue::admin::RetentionOptions;
 
 use super::*;
 use crate::support::{data_files, entry, put};
@@ -103,7 +103,7 @@ async fn acknowledged_rows_of_a_vacuumed_file_are_not_lost() {
         .unwrap_err();
     assert_matches!(
         error.loss(),
-        Some(s3mq_queue::Loss::File { messages: Some(1) })
+        Some(s3mq_queue::admin::Loss::File { messages: Some(1) })
     );
 }
 

@@ -2,7 +2,8 @@
 
 use std::assert_matches;
 
-use s3mq_queue::{Loss, Position};
+use s3mq_queue::Position;
+use s3mq_queue::admin::Loss;
 
 use super::*;
 

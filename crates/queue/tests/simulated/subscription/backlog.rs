@@ -1,6 +1,7 @@
 //! Counting a long backlog.
 
-use s3mq_queue::command::Monitor;
+use s3mq_queue::Error;
+use s3mq_queue::admin::SubscriptionStats;
 
 use super::*;
 
@@ -13,9 +14,12 @@ struct Count {
 }
 
 /// Has the monitor count the backlog. `queue` must have the monitor's connection.
-async fn count(monitor: &mut Monitor, queue: &Queue) -> Count {
+async fn count(
+    stats: impl Future<Output = Result<SubscriptionStats, Error>>,
+    queue: &Queue,
+) -> Count {
     let before = queue.requests().total();
-    let backlog = monitor.stats().await.unwrap().backlog;
+    let backlog = stats.await.unwrap().backlog;
     let requests = queue.requests().total() - before;
     Count { backlog, requests }
 }
@@ -35,21 +39,21 @@ async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     // Count from the log's beginning, from a checkpoint, and from right before and after one.
     for version in [1, 50, 399, 400, 401, 700] {
         seek(version).await.unwrap();
-        let Count { backlog, requests } = count(&mut new_monitor(), &own).await;
+        let Count { backlog, requests } = count(new_monitor().stats(), &own).await;
         assert_eq!(backlog, VERSIONS + 1 - version, "from version {version}");
         assert!(requests < 350, "{requests} requests from version {version}");
     }
 
     let mut monitor = new_monitor();
-    let before = count(&mut monitor, &own).await.backlog;
-    let Count { backlog, requests } = count(&mut monitor, &own).await;
+    let before = count(monitor.stats(), &own).await.backlog;
+    let Count { backlog, requests } = count(monitor.stats(), &own).await;
     assert_eq!(backlog, before, "{backlog} in {requests} requests");
     assert!(requests <= 4, "{backlog} in {requests} requests");
 
     // Two batches add 20 messages, and the seek from version 700 skips 20.
     send(&queue, 1, 2).await;
     seek(720).await.unwrap();
-    let Count { backlog, requests } = count(&mut monitor, &own).await;
+    let Count { backlog, requests } = count(monitor.stats(), &own).await;
     assert_eq!(
         backlog,
         before + 20 - 20,
@@ -78,5 +82,8 @@ async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     checkpoint(&queue, version).await;
     seek(720).await.unwrap();
 
-    assert_eq!(count(&mut new_monitor(), &own).await.backlog, before + rows);
+    assert_eq!(
+        count(new_monitor().stats(), &own).await.backlog,
+        before + rows
+    );
 }

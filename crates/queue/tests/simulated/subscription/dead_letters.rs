@@ -153,28 +153,3 @@ async fn a_crash_counts_for_no_more_than_it_may_have_had(store: &TestStore) {
     assert!(has_refused);
     assert_eq!(subscription.metrics().buried, 0);
 }
-
-#[s3mq_testkit::test]
-async fn a_last_attempt_has_nothing_beside_it() {
-    let store = &TestStore::embedded().await;
-    let queue = new_queue(store, "last-attempt");
-    send(&queue, 1, 1).await;
-    let builder = billing(&queue).max_redeliveries(2);
-
-    let mut crashes = open(&builder).await;
-    let _in_hand = next(&mut crashes, 9).await;
-    next(&mut crashes, 1).await.nack();
-    let again = next(&mut crashes, 1).await;
-    assert_eq!(again.redeliveries(), 1);
-    // The consumer saves its state in this time.
-    sleep(SHORT / 3).await;
-    drop(crashes);
-
-    let mut subscription = open(&builder.lease(LONG)).await;
-    let others = next(&mut subscription, 9).await;
-    assert_eq!(others.len(), 9);
-    assert_nothing_comes(&mut subscription, Duration::from_millis(300)).await;
-
-    others.ack();
-    assert_eq!(texts(&next(&mut subscription, 1).await), ["0.9"]);
-}

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use parking_lot::Mutex;
-use s3mq_queue::Loss;
 use s3mq_queue::SubscriptionType::{KeyShared, Shared};
+use s3mq_queue::admin::Loss;
 use tokio::task::JoinHandle;
 
 use super::*;

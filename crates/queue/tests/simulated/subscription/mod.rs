@@ -14,7 +14,7 @@ mod refusals;
 use std::time::Duration;
 
 use object_store::path::Path;
-use s3mq_queue::command::SubscriptionStats;
+use s3mq_queue::admin::SubscriptionStats;
 use s3mq_queue::{
     ErrorKind, MessageBatch, Queue, QueueSubscription, StartAt, SubscriptionBuilder,
     SubscriptionType,

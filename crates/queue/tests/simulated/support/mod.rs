@@ -1,7 +1,7 @@
 //! Helpers for the tests that drive a [`Queue`].
 //!
 //! They send and receive with the documented calls where those show what a test asserts. Sequence
-//! numbers, ends of streams and counts of commits need the hidden calls of `s3mq_queue::command`.
+//! numbers, ends of streams and counts of commits need the hidden calls of `s3mq_queue::measure`.
 
 mod receiving;
 mod sending;
@@ -9,7 +9,8 @@ mod sending;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
-use s3mq_queue::command::{CheckpointOptions, PreloadOptions, Problem};
+use s3mq_queue::admin::{CheckpointOptions, Problem};
+use s3mq_queue::measure::PreloadOptions;
 use s3mq_queue::storage::Store;
 use s3mq_queue::{Error, ErrorKind, Queue};
 use tokio::time::{sleep, timeout};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use s3mq_queue::command::{LostFile, ProducerEpoch, Received};
+use s3mq_queue::measure::{LostFile, ProducerEpoch, Received};
 use s3mq_queue::{
     ConsumerBuilder, Error, ErrorKind, MessageBatch, Position, Queue, QueueConsumer, StartAt,
 };

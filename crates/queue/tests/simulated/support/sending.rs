@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::{Appended, Notice, PacedProducer, ProducerEpoch};
+use s3mq_queue::measure::{Appended, Notice, PacedProducer, ProducerEpoch};
 use s3mq_queue::{ProducerBuilder, Queue, QueueProducer};
 use tokio::sync::mpsc;
 

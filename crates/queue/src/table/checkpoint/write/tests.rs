@@ -6,7 +6,7 @@ use object_store::path::Path;
 use serde_json::json;
 
 use super::*;
-use crate::command::{Batch, Notice, PreloadOptions};
+use crate::measure::{Batch, Notice, PreloadOptions};
 use crate::produce::notice::CheckpointOutcome;
 use crate::produce::options::ProducerOptions;
 use crate::produce::preload::preload;

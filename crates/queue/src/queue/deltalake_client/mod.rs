@@ -22,6 +22,7 @@ pub use self::consumer::DeltalakeConsumer;
 pub use self::producer::DeltalakeProducer;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
+pub use deltalake_core::crate_version as deltalake_version;
 
 /// The most bytes of messages in one commit, which is the size of the library's own largest files.
 /// A batch grows beyond 8 MiB only while it waits for the previous commit. The library has no

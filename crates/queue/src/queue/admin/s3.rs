@@ -9,10 +9,20 @@ use tokio::sync::mpsc;
 
 use crate::error::CoreError;
 use crate::queue::Error;
+pub use crate::queue::preflight::SharedPreflight;
+pub use crate::storage::allow_wide_windows;
 use crate::storage::remedy::Wording;
 use crate::storage::{
     self, Config, Losers, Needs, Prefix, RoundTrip, Settings, Store, StoreError, Trip,
 };
+
+/// How text from a user is read, and repeated in messages.
+pub mod user_text {
+    pub use crate::storage::user_text::{
+        ends_with_secret_name, parse_switch, path_warning, printable, redact_address,
+        redact_refused, redact_secrets, trim_file_marks,
+    };
+}
 
 fn store_error(error: StoreError) -> Error {
     CoreError::from(error).into()
