@@ -33,6 +33,7 @@ all_steps() {
   step code-cost       # a message takes no more instructions or allocations than are stored
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
+  step programs        # the example programs of a report get the figures of its bench
   step rustdoc         # the library's documentation, with warnings denied
   step image           # the main commands in the contents of the container image; needs root or sudo
   step kafka           # Kafka's unit tests
@@ -182,6 +183,15 @@ step_python-shop() {
   build_wheel
   S3MQ_SEED=$SOAK_SEED S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio \
     scripts/checks/test-python.sh "$shared"/wheel/*.whl -k shop
+}
+
+step_programs() {
+  build_release
+  build_wheel
+  use_python
+  python -m venv "$work/venv"
+  "$work/venv/bin/pip" install --quiet --no-index "$shared"/wheel/*.whl
+  "$work/venv/bin/python" -m scripts.soak.printed_programs --binary "$s3mq"
 }
 
 step_rustdoc() {
