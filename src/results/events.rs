@@ -551,7 +551,7 @@ fn explanation(reason: WaitReason) -> &'static str {
         WaitReason::Data => "there were no messages",
         WaitReason::Reads => "messages were being fetched",
         WaitReason::Permits => "the handlers were busy",
-        WaitReason::Keys => "the handler for the next key had no room",
+        WaitReason::Keys => "the handler for the next key was busy",
         WaitReason::Acknowledgements => {
             "too much was not acknowledged: it left too many gaps (--max-ack-holes), or filled \
              the read-ahead buffer (--max-inflight-bytes)"

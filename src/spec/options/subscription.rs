@@ -45,8 +45,8 @@ pub(crate) struct SubscriptionArgs {
     #[arg(long, setting = Setting::Receivers, value_parser = count::<u16>(1..=1000))]
     receivers: u16,
 
-    /// Most messages that a handler has or that wait for it. They wait only with key_shared, where
-    /// each key has its handler
+    /// Most messages that a handler takes at once, or that wait for it with key_shared, where each
+    /// key has its handler
     #[arg(long, setting = Setting::ReceiverQueueSize, value_parser = count::<u32>(1..))]
     receiver_queue_size: u32,
 

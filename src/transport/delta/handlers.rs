@@ -6,7 +6,7 @@
 //! task, since their work is only a wait.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::spec::options::{Subscribed, WorkTime};
 use s3mq_queue::measure::Received;
-use s3mq_queue::{Error, MessageBatch, QueueSubscription, SubscriptionType};
+use s3mq_queue::{Error, MessageBatch, QueueSubscription, SubscriptionType, WaitReason};
 
 /// The resolution of tokio's timer.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
@@ -33,12 +33,20 @@ pub(super) struct Handlers {
     routes_by_key: bool,
     /// The handler whose queue has no room, so that nothing more is received.
     full: Option<usize>,
-    /// For how long a full queue has kept messages from other handlers that were free.
-    pub(super) waited_for_keys: Duration,
+    /// The times for which the subscription sees another reason than the real one.
+    misjudged: BTreeMap<MisjudgedWait, Duration>,
+    /// The time up to which `misjudged` is counted.
+    counted_until: Instant,
     queue_size: usize,
     work_time: WorkTime,
     nack_rate: f64,
     random: StdRng,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MisjudgedWait {
+    seen: WaitReason,
+    real: WaitReason,
 }
 
 struct Handler {
@@ -70,7 +78,8 @@ impl Handlers {
             starting: 0,
             routes_by_key,
             full: None,
-            waited_for_keys: Duration::ZERO,
+            misjudged: BTreeMap::new(),
+            counted_until: Instant::now(),
             queue_size: subscribed.receiver_queue_size,
             work_time: subscribed.work_time,
             nack_rate: subscribed.nack_rate,
@@ -89,7 +98,6 @@ impl Handlers {
             if let Some(batch) = self.take_queued() {
                 return Ok(Received::Batch(batch));
             }
-            let next_end = self.working.peek().map(|Reverse((at, _))| *at);
             if !self.has_room() {
                 self.wait_for_handler().await;
                 continue;
@@ -98,7 +106,7 @@ impl Handlers {
             let received = tokio::select! {
                 biased;
                 received = subscription.receive_stamped(self.max_batch()) => received?,
-                () = sleep_until_some(next_end) => continue,
+                () = self.wait_for_handler() => continue,
             };
             match received {
                 Received::Batch(batch) => self.enqueue(batch),
@@ -150,10 +158,57 @@ impl Handlers {
         }
     }
 
-    /// How many more messages each handler's queue has room for.
+    /// How many more messages each handler has room for.
     pub(super) fn permits(&self) -> Vec<u64> {
-        let room = |handler: &Handler| self.queue_size.saturating_sub(handler.queue.len()) as u64;
-        self.handlers.iter().map(room).collect()
+        let mut permits = Vec::new();
+        for handler in &self.handlers {
+            let room = if self.routes_by_key {
+                self.queue_size.saturating_sub(handler.queue.len())
+            } else if handler.current.is_none() {
+                self.max_batch()
+            } else {
+                0
+            };
+            permits.push(room as u64);
+        }
+        permits
+    }
+
+    /// Corrects the subscription's reasons for its waits. It sees only whether the pool receives,
+    /// and not that messages wait in the handlers' queues.
+    pub(super) fn correct_waits(&self, waited_seconds: &mut BTreeMap<WaitReason, f64>) {
+        for (wait, time) in &self.misjudged {
+            let seen_seconds = waited_seconds.entry(wait.seen).or_default();
+            let moved_seconds = seen_seconds.min(time.as_secs_f64());
+            *seen_seconds -= moved_seconds;
+            *waited_seconds.entry(wait.real).or_default() += moved_seconds;
+        }
+    }
+
+    /// Counts the time since the last call. Each wait is followed by a call, before anything changes.
+    fn count_time(&mut self) {
+        if !self.routes_by_key {
+            return;
+        }
+        let now = Instant::now();
+        let time = now - self.counted_until;
+        self.counted_until = now;
+        if self.handlers.iter().all(|handler| handler.queue.is_empty()) {
+            return;
+        }
+
+        let seen = if self.full.is_some() {
+            WaitReason::Permits
+        } else {
+            WaitReason::Data
+        };
+        let real = if self.working.len() == self.handlers.len() {
+            WaitReason::Permits
+        } else {
+            WaitReason::Keys
+        };
+        let wait = MisjudgedWait { seen, real };
+        *self.misjudged.entry(wait).or_default() += time;
     }
 
     /// Handlers that neither work nor refuse take whole batches.
@@ -172,11 +227,13 @@ impl Handlers {
     }
 
     fn enqueue(&mut self, batch: MessageBatch) {
+        self.count_time();
         if !self.routes_by_key {
             // `has_room` has found a free handler.
             self.handlers[self.ready[0]].queue.push_back(batch);
             return;
         }
+        // A batch has several keys only if its handler takes no time and refuses nothing.
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(key_of(&batch));
         let number = (hash % self.handlers.len() as u64) as usize;
         let handler = &mut self.handlers[number];
@@ -199,16 +256,16 @@ impl Handlers {
         Some(batch)
     }
 
-    /// Sleeps until the first of the working handlers is done.
-    async fn wait_for_handler(&mut self) {
-        let since = Instant::now();
-        sleep_until_some(self.working.peek().map(|Reverse((at, _))| *at)).await;
-        if self.full.is_some() && self.working.len() < self.handlers.len() {
-            self.waited_for_keys += since.elapsed();
+    /// Sleeps until the first of the working handlers is done, or for ever if none works.
+    async fn wait_for_handler(&self) {
+        match self.working.peek() {
+            Some(&Reverse((end, _))) => sleep_until(end).await,
+            None => std::future::pending().await,
         }
     }
 
     fn finish_due(&mut self) {
+        self.count_time();
         while let Some(&Reverse((at, number))) = self.working.peek()
             && at <= Instant::now()
         {
@@ -265,20 +322,12 @@ fn key_of(batch: &MessageBatch) -> Option<&str> {
     batch.keys().next().flatten()
 }
 
-/// Sleeps until `time`, or for ever if there is none.
-async fn sleep_until_some(time: Option<Instant>) {
-    match time {
-        Some(time) => sleep_until(time).await,
-        None => std::future::pending().await,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
-    use std::collections::BTreeMap;
 
     use s3mq_queue::Queue;
+    use s3mq_server::Server;
     use s3mq_testkit::S3;
     use tokio::time::{sleep, timeout};
 
@@ -291,6 +340,16 @@ mod tests {
 
     /// The numbers of each key's messages, in the order in which handlers have got them.
     type Handled = RefCell<BTreeMap<String, Vec<u64>>>;
+
+    async fn open_queue(server: &Server) -> Queue {
+        let keys = server.credentials();
+        let builder = Queue::builder("s3://s3mq/t").options([
+            ("endpoint_url", server.endpoint().to_string()),
+            ("access_key_id", keys.access_key.clone()),
+            ("secret_access_key", keys.secret_key.clone()),
+        ]);
+        builder.open().await.unwrap()
+    }
 
     /// Runs the handlers of one consumer until nothing comes any more.
     async fn consume(queue: &Queue, subscribed: &Subscribed, handled: &Handled) {
@@ -321,13 +380,7 @@ mod tests {
             ));
             let subscribed = info.spec.subscribed().remove(0);
             let server = S3::default().start().await;
-            let keys = server.credentials();
-            let builder = Queue::builder("s3://s3mq/t").options([
-                ("endpoint_url", server.endpoint().to_string()),
-                ("access_key_id", keys.access_key.clone()),
-                ("secret_access_key", keys.secret_key.clone()),
-            ]);
-            let queue = builder.open().await.unwrap();
+            let queue = open_queue(&server).await;
             let producer = queue.producer().open().await.unwrap();
             for number in 0..MESSAGES_PER_KEY {
                 for key in 0..KEYS {
@@ -355,5 +408,23 @@ mod tests {
             assert!(redeliveries > 10, "{flags}: {redeliveries}");
             assert_eq!(queue.statistics("a").await.unwrap().backlog, 0, "{flags}");
         }
+    }
+
+    #[s3mq_testkit::test]
+    async fn giving_back_a_message_that_has_timed_out_makes_no_further_copy() {
+        let server = S3::default().start().await;
+        let queue = open_queue(&server).await;
+        let producer = queue.producer().open().await.unwrap();
+        producer.send_keyed("k", "only").await.unwrap();
+        producer.close().await.unwrap();
+        let builder = queue.subscription("a").ack_timeout(Duration::from_secs(60));
+        let mut subscription = builder.open().await.unwrap();
+        let timed_out = subscription.receive_batch(1).await.unwrap();
+        let _current = subscription.receive_batch(1).await.unwrap();
+
+        timed_out.into_receipt().take_back();
+
+        let copy = timeout(Duration::from_secs(30), subscription.receive()).await;
+        assert!(copy.is_err());
     }
 }

@@ -22,7 +22,6 @@ use crate::transport::{self, Closed, Health, Received, Seen, Until};
 use s3mq_queue::measure::Received as Item;
 use s3mq_queue::{
     Error, ErrorKind, Queue, QueueSubscription, SubscriptionBuilder, SubscriptionControl,
-    WaitReason,
 };
 
 /// How long an interrupted consumer waits for its subscription to finish opening, so that it can
@@ -155,15 +154,7 @@ impl Active {
 
     fn summary(&self) -> SubscriptionSummary {
         let mut activity = self.control.activity();
-        // The subscription sees only that the program was busy.
-        let waited = &mut activity.waited_seconds;
-        if !self.handlers.waited_for_keys.is_zero()
-            && let Some(busy) = waited.get_mut(&WaitReason::Permits)
-        {
-            let for_keys = busy.min(self.handlers.waited_for_keys.as_secs_f64());
-            *busy -= for_keys;
-            *waited.entry(WaitReason::Keys).or_default() += for_keys;
-        }
+        self.handlers.correct_waits(&mut activity.waited_seconds);
         SubscriptionSummary {
             activity,
             permits: self.handlers.permits(),

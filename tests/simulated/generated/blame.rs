@@ -306,6 +306,12 @@ fn a_single_cause_is_named() {
         handler_load: 1.5,
         ..subscribed.clone()
     };
+    // The backlog fits into the handlers' queues, so the pool never stops receiving.
+    let slow_handlers_by_key = Bench {
+        subscription_type: Some("key_shared"),
+        receivers: 3,
+        ..slow_handler.clone()
+    };
     let rejecting = Bench {
         rejects: true,
         ..subscribed
@@ -317,6 +323,7 @@ fn a_single_cause_is_named() {
     for (bench, phrases) in [
         (Bench::PLAIN, &["shorter --commit-interval"][..]),
         (slow_handler, &["handler", "more --receivers"]),
+        (slow_handlers_by_key, &["handler", "more --receivers"]),
         (rejecting, &["too much was not acknowledged"]),
         (
             with_fault(Fault::Uploads { load: 1.5 }),

@@ -393,11 +393,14 @@ impl Subscription {
     }
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
-        if !self.dead_letters.are_waiting() || self.owner.lease.is_over().is_some() {
+        let refused = self.owner.schedule.lock().claim_refused_for_dead_letters();
+        let has_dead_letters = self.dead_letters.are_waiting() || !refused.is_empty();
+        if !has_dead_letters || self.owner.lease.is_over().is_some() {
             return Ok(());
         }
         // Save the acknowledgements first, in case the dead-letter table fails or hangs.
         self.save().await?;
+        self.dead_letters.queue(refused, None);
         self.dead_letters.add_waiting().await
     }
 }

@@ -188,7 +188,8 @@ async fn messages_that_are_taken_back_follow_the_refused_one(store: &TestStore) 
     }
     handled.assert_in_order(10);
     assert_eq!(subscription.metrics().redelivered, 1);
-    assert_eq!(subscription.metrics().delivered, 401);
+    // Counters never fall, so the two deliveries that were taken back still count.
+    assert_eq!(subscription.metrics().delivered, 403);
 }
 
 /// What one consumer refused comes to the next, which then has everything.

@@ -579,11 +579,10 @@ impl DeliverySchedule {
 
     /// Undoes the delivery of messages, and lets them wait for their turn again.
     pub(crate) fn take_back(&mut self, mut messages: Messages) {
-        self.undo_delivery(&messages);
-        self.counts.delivered -= messages.len() as u64;
-        if messages.redeliveries > 0 {
-            self.counts.redelivered -= messages.len() as u64;
+        if self.has_timed_out(&messages) {
+            return;
         }
+        self.undo_delivery(&messages);
         messages.is_counted = false;
         // They are parked at once, or the buffer's later messages could overtake them.
         let mut returned = VecDeque::from([messages]);

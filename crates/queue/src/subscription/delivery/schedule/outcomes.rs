@@ -47,9 +47,7 @@ impl DeliverySchedule {
         delay: Option<Duration>,
     ) {
         self.counts.refused += messages.len() as u64;
-        // Ignore a failure after the ack timeout. The timeout has already failed this delivery, and
-        // the messages may have been delivered again.
-        if self.options.ack_timeout.is_some() && !self.redelivery.is_before_ack_timeout(&messages) {
+        if self.has_timed_out(&messages) {
             return;
         }
 
@@ -64,6 +62,12 @@ impl DeliverySchedule {
             self.save_backoff(&messages, wait);
         }
         self.postpone(cause, messages, backoff.unwrap_or(self.options.nack_delay));
+    }
+
+    /// Whether the ack timeout has already failed this delivery. Its messages may have been delivered
+    /// again, so only an acknowledgement still counts.
+    pub(super) fn has_timed_out(&self, delivery: &Messages) -> bool {
+        self.options.ack_timeout.is_some() && !self.redelivery.is_before_ack_timeout(delivery)
     }
 
     /// Records the end of a backoff in the cursor, for the slot's next owner.
@@ -133,6 +137,25 @@ impl DeliverySchedule {
         // again, out of order.
         self.hold_keys_of_failed(&messages);
         self.claim_for_dead_letters(&messages.redelivered())
+    }
+
+    /// Returns the refused runs that become dead letters before the consumer closes. With a
+    /// `max_redeliveries` of 0, a program expects them there without running another consumer.
+    pub(crate) fn claim_refused_for_dead_letters(&mut self) -> Vec<Messages> {
+        if self.options.max_redeliveries != Some(0) {
+            return Vec::new();
+        }
+        let refused = self
+            .redelivery
+            .runs(RedeliveryCause::Refusal)
+            .map(|(_, run)| run);
+        let dead: Vec<_> = refused
+            .filter(|run| run.failure == FailureKind::Refused)
+            .cloned()
+            .collect();
+        dead.into_iter()
+            .flat_map(|run| self.claim_for_dead_letters(&run.redelivered()))
+            .collect()
     }
 
     /// Returns the runs that this consumer may turn into dead letters, and cancels their
