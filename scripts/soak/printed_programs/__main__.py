@@ -38,12 +38,13 @@ TOLERANCE = 0.1
 @dataclass(frozen=True)
 class Workload:
     producers: int
-    # With 0, a plain consumer receives. Otherwise a key_shared subscription does, with this many handlers.
+    # With 0, a plain consumer receives. Otherwise a subscription does, with this many handlers.
     handlers: int
+    subscription_type: str = "key_shared"
 
     @property
     def name(self) -> str:
-        return f"producers_{self.producers}_handlers_{self.handlers}"
+        return f"producers_{self.producers}_{self.subscription_type if self.handlers else 'plain'}"
 
     @property
     def work_us(self) -> int:
@@ -54,12 +55,13 @@ class Workload:
         flags = f"--rate {RATE} --keys {KEYS} --message-size {MESSAGE_BYTES} --commit-interval 250ms"
         flags += f" --producers {self.producers} --warmup {WARMUP_SECONDS}s"
         if self.handlers:
-            flags += " --subscription a --subscription-type key_shared"
+            flags += f" --subscription a --subscription-type {self.subscription_type}"
             flags += f" --receivers {self.handlers} --work-time-us {self.work_us}"
         return flags.split()
 
 
 WORKLOADS = [Workload(producers, handlers) for producers in (1, 4) for handlers in (0, 8)]
+WORKLOADS.append(Workload(producers=1, handlers=8, subscription_type="shared"))
 
 
 @dataclass(frozen=True)
@@ -191,7 +193,7 @@ def main() -> None:
         for name, figures in (("bench", bench), ("Python", python), ("Rust", rust)):
             is_right = matches(figures, bench)
             has_failed |= not is_right
-            line = f"{workload.name}  {name:6}  p50 {figures.p50_ms:.0f} ms  {figures.requests_per_second:.1f} requests/s"
+            line = f"{workload.name:22}  {name:6}  p50 {figures.p50_ms:.0f} ms  {figures.requests_per_second:.1f} requests/s"
             print(line, "" if is_right else f"  FAILED: {figures}")
     sys.exit(has_failed)
 

@@ -84,11 +84,12 @@ fn one_handler() -> Receiving {
 const IMPORTS_OF_THREADS: &str =
     "import itertools\nimport threading\nfrom queue import Queue as Inbox\n";
 
+const BY_KEY: &str =
+    "Each key has one handler. Retry there, since a nack lets the messages in its inbox overtake.";
+
 fn handlers_by_key(handlers: usize, queue_size: usize) -> Receiving {
     let python = python_threads(
-        &format!(
-            "[Inbox({queue_size}) for _ in range({handlers})]  # A key always has the same thread."
-        ),
+        &format!("# {BY_KEY}\n        inboxes = [Inbox({queue_size}) for _ in range({handlers})]"),
         "inboxes[hash(message.key) % len(inboxes)]",
     );
     let rust = format!(
@@ -104,7 +105,7 @@ fn handlers_by_key(handlers: usize, queue_size: usize) -> Receiving {
             }}
         }});
     }}
-    // A key always has the same handler.
+    // {BY_KEY}
     let hasher = std::hash::RandomState::new();
     for _ in 0..count {{
         let message = subscription.receive().await?;
@@ -124,14 +125,14 @@ fn handlers_by_key(handlers: usize, queue_size: usize) -> Receiving {
 
 fn any_free_handler(handlers: usize) -> Receiving {
     let python = python_threads(
-        &format!("[Inbox(1)] * {handlers}  # All threads share one inbox."),
+        &format!("inboxes = [Inbox(1)] * {handlers}  # All threads share one inbox."),
         "inboxes[0]",
     );
     let rust = format!(
         "    let mut handlers = JoinSet::new();
     for _ in 0..count {{
         if handlers.len() == {handlers} {{
-            handlers.join_next().await;
+            handlers.join_next().await.transpose().expect(\"a handler has panicked\");
         }}
         let message = subscription.receive().await?;
         handlers.spawn(async move {{
@@ -147,10 +148,11 @@ fn any_free_handler(handlers: usize) -> Receiving {
     }
 }
 
-/// A thread for each of the `inboxes`. `inbox_of_message` is the expression that chooses one.
+/// A thread for each inbox. `inboxes` is the statement that makes them, and `inbox_of_message` the
+/// expression that chooses one.
 fn python_threads(inboxes: &str, inbox_of_message: &str) -> String {
     format!(
-        "        inboxes = {inboxes}
+        "        {inboxes}
         threads = [threading.Thread(target=work, args=[inbox], daemon=True) for inbox in inboxes]
         for thread in threads:
             thread.start()
@@ -162,8 +164,12 @@ fn python_threads(inboxes: &str, inbox_of_message: &str) -> String {
             thread.join()
 
 def work(inbox):
-    while (message := inbox.get()) is not None:
-        handle(message)
-        message.ack()"
+    try:
+        while (message := inbox.get()) is not None:
+            handle(message)
+            message.ack()
+    except Exception:
+        inbox.shutdown(immediate=True)  # The next put then ends the program.
+        raise"
     )
 }
