@@ -9,6 +9,7 @@ use crate::base::units::grouped;
 use crate::judge::sweep::Sweep;
 use crate::results::scope::Scope;
 use crate::results::settings::{differing_settings, display_name};
+use crate::spec::GroupCommit;
 use crate::spec::setting::Setting;
 
 /// The most characters of a name that the answer's table shows in full.
@@ -16,6 +17,9 @@ pub(crate) const MAX_NAME_CHARS: usize = 27;
 
 /// Settings whose defaults follow from the commit interval and the duration.
 const DERIVED_FROM_TIMING: [Setting; 2] = [Setting::PollIntervalMs, Setting::WarmupSeconds];
+
+/// Settings that decide whether the default warm-up has to cover the joining of a group.
+const DECIDE_JOINING: [Setting; 3] = [Setting::Producers, Setting::Tables, Setting::GroupCommit];
 
 /// Renames the sweeps if their settings tell them apart, or else tell their sets apart.
 pub(crate) fn name_by_settings(sweeps: &mut [Sweep]) {
@@ -85,6 +89,16 @@ fn chosen_differences(sweeps: &[Sweep]) -> BTreeSet<String> {
         for setting in DERIVED_FROM_TIMING {
             names.remove(setting.field());
         }
+    }
+    if DECIDE_JOINING
+        .iter()
+        .any(|setting| names.contains(setting.field()))
+    {
+        names.remove(Setting::WarmupSeconds.field());
+    }
+    let chooses = |sweep: &Sweep| sweep.info().spec.group_commit() == GroupCommit::Auto;
+    if sweeps.iter().all(chooses) {
+        names.remove(Setting::GroupCommit.field());
     }
     if names.contains("store") {
         names.retain(|name| !follows_from_store(name));

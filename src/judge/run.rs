@@ -105,6 +105,16 @@ impl Run {
         given.unwrap_or(2 * producer.grouped_files > producer.files)
     }
 
+    /// Whether the measured time began before the producers could have joined their group.
+    pub(crate) fn was_measured_before_joining(&self) -> bool {
+        let spec = &self.info.spec;
+        let Some(time_to_join) = spec.time_to_join() else {
+            return false;
+        };
+        let will_join = self.deployment.has_group_commit(self.rate().per_second());
+        will_join && spec.timing.warmup_seconds < time_to_join.as_secs_f64() - 1e-6
+    }
+
     /// Judges a run that a bench has just made, by the goals that it was made with.
     pub(crate) fn just_measured(info: &RunInfo, measured: StepReport) -> Self {
         let result = RunResult {

@@ -10,7 +10,12 @@ use crate::spec::variant::distinct;
 
 /// The messages of these runs, as a clause. It goes on with the settings if all runs had the same
 /// system: `messages of 100 bytes, commit interval 200 ms, client s3mq`.
-pub(crate) fn workload_clause(runs: &[&RunInfo]) -> String {
+pub(crate) fn workload_clause(sweeps: &[Sweep]) -> String {
+    let infos = as_chosen(sweeps);
+    clause_of_runs(&Vec::from_iter(&infos))
+}
+
+fn clause_of_runs(runs: &[&RunInfo]) -> String {
     let mut parts = vec![messages(runs)];
     if let [same] = &by_system(runs)[..] {
         parts.extend(settings(same));
@@ -27,18 +32,20 @@ pub(crate) fn planned_workload_clause(info: &RunInfo) -> String {
     parts.join(", ")
 }
 
-/// The settings of each system, with the choice of group commit that its producers have made.
-pub(crate) fn settings_as_chosen(sweeps: &[Sweep]) -> Vec<String> {
+/// The description of each run, with the choice of group commit that its producers have made.
+fn as_chosen(sweeps: &[Sweep]) -> Vec<RunInfo> {
     let mut infos = Vec::new();
     for run in sweeps.iter().flat_map(Sweep::runs) {
         infos.push(run.info.with_group_commit(run.has_group_commit()));
     }
-    settings_of_each_system(&Vec::from_iter(&infos))
+    infos
 }
 
 /// A clause for each of several systems, such as `s3mq: commit interval 600 ms, with group commit`.
-fn settings_of_each_system(runs: &[&RunInfo]) -> Vec<String> {
-    let systems = by_system(runs);
+pub(crate) fn settings_of_each_system(sweeps: &[Sweep]) -> Vec<String> {
+    let infos = as_chosen(sweeps);
+    let runs = Vec::from_iter(&infos);
+    let systems = by_system(&runs);
     if systems.len() == 1 {
         return Vec::new();
     }
@@ -85,7 +92,7 @@ fn settings(runs: &[&RunInfo]) -> Vec<String> {
         Some(interval) => format!("commit interval {interval}"),
         None => "several commit intervals".to_owned(),
     }];
-    match distinct(runs.iter().map(|run| run.spec.has_group_commit()))[..] {
+    match distinct(runs.iter().map(|run| run.spec.expects_group_commit()))[..] {
         [true] => phrases.push("with group commit".to_owned()),
         [_, _] => phrases.push("partly with group commit".to_owned()),
         _ => {}
@@ -136,13 +143,13 @@ mod tests {
             ))
         });
         assert_eq!(
-            workload_clause(&[&a, &a]),
+            clause_of_runs(&[&a, &a]),
             "messages of 777 bytes, commit interval 130 ms, client s3mq"
         );
         assert_eq!(
-            workload_clause(&[&a, &b]),
+            clause_of_runs(&[&a, &b]),
             "messages of 777 or 1,000 bytes, commit interval 130 ms or auto, client s3mq"
         );
-        assert!(workload_clause(&[&a, &b, &c]).starts_with("messages of several sizes"));
+        assert!(clause_of_runs(&[&a, &b, &c]).starts_with("messages of several sizes"));
     }
 }

@@ -73,7 +73,7 @@ impl RunResult {
                 error,
             })?;
         run.missing = missing;
-        run.result.client = run.info.spec.stored_table().client();
+        run.result.client = run.info.spec.client().unwrap_or_default();
         run.file = path.with_file_name(format!("{}.json", file.rate));
 
         // Older results lack these fields.

@@ -59,7 +59,7 @@ fn blank_what_never_counts(info: &mut RunInfo) {
         info.spec.topic.message.payload = Padding::Random;
     }
     // Producers that are too few to join a group commit as they do without the choice.
-    if !info.spec.has_group_commit()
+    if !info.spec.expects_group_commit()
         && let Some(queue) = info.spec.queue_mut()
     {
         queue.group_commit = GroupCommit::Off;

@@ -8,12 +8,12 @@ use serde_json::Value;
 use crate::base::system::machine::Machine;
 use crate::results::result::StepReport;
 use crate::results::scope::{Scope, blank_defaults_of_client};
-use crate::spec::Topic;
 use crate::spec::info::RunInfo;
 use crate::spec::options::PollPolicy;
 use crate::spec::setting::option_of_field;
 use crate::spec::store::{comparable_header, refitted_model};
 use crate::spec::variant::distinct;
+use crate::spec::{GroupCommit, Topic};
 
 /// The fields that an older result doesn't record. They hold placeholders, which are neither shown
 /// nor compared.
@@ -69,6 +69,11 @@ impl Settings {
         let mut json = serde_json::json!(info);
         // What the run has left out has no effect on what it measured.
         json["asked_for"] = Value::Null;
+        // Two fields store this one setting.
+        json["chooses_group_commit"] = Value::Null;
+        if info.spec.group_commit() == GroupCommit::Auto && info.spec.expects_group_commit() {
+            json["group_commit"] = "auto".into();
+        }
 
         if let Some(rows) = self.info.spec.rows() {
             // A summary stands for the rows. Their schema is too long to show, and their sizes

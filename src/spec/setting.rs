@@ -143,9 +143,10 @@ impl Setting {
         use Unit::{Bytes, Count, Ms, Number, PerSecond, Seconds};
         match self {
             Self::Duration => stored("seconds_to_stream", Seconds).fixed("300"),
-            Self::WarmupSeconds => {
-                stored("warmup_seconds", Seconds).worked_out("a tenth of --duration, at most 30")
-            }
+            Self::WarmupSeconds => stored("warmup_seconds", Seconds).worked_out(
+                "a tenth of --duration, at most 30, or the time that the producers need to join \
+                 group commit",
+            ),
             Self::IntervalSeconds => stored("interval_seconds", Seconds).fixed("1"),
             Self::Producers => stored("producers", Count).fixed("1"),
             Self::Consumers => stored("consumers", Count).fixed("1"),

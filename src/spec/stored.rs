@@ -105,7 +105,7 @@ impl StoredTable {
             data_encoding: table.data_encoding,
             poll: table.poll,
             poll_interval_ms: table.poll_interval_ms,
-            group_commit: spec.has_group_commit(),
+            group_commit: spec.expects_group_commit(),
             chooses_group_commit: spec.group_commit() == GroupCommit::Auto,
             notifications: queue.notifications,
             hedging: queue.hedging,

@@ -262,7 +262,7 @@ impl RunSpec {
     }
 
     /// Whether the producers share their commits if they send in every interval.
-    pub(crate) fn has_group_commit(&self) -> bool {
+    pub(crate) fn expects_group_commit(&self) -> bool {
         match self.group_commit() {
             GroupCommit::Auto => {
                 let producers = self.topic.producers / self.topic.tables;
@@ -275,7 +275,7 @@ impl RunSpec {
 
     /// How long the producers need to join a group by themselves; `None` if they won't.
     pub(crate) fn time_to_join(&self) -> Option<Duration> {
-        let joins = self.group_commit() == GroupCommit::Auto && self.has_group_commit();
+        let joins = self.group_commit() == GroupCommit::Auto && self.expects_group_commit();
         joins.then(|| GroupRule::time_to_join(self.batch_interval()))
     }
 

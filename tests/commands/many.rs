@@ -67,6 +67,7 @@ fn a_process_that_is_killed_is_named_and_none_is_left() {
         let bench =
             s3mq("bench --rate 600 --duration 1h --autocommit-duration-ms 100 --warmup-seconds 0")
                 .arg("--producers=3")
+                .arg("--group-commit")
                 .arg("--consumers=2")
                 .arg("--checkpoint-interval=0")
                 .arg("--quiet")

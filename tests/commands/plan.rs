@@ -199,7 +199,8 @@ fn a_chart_replaces_no_file_of_another_kind() {
 
 #[test]
 fn a_lone_producer_is_not_told_to_use_group_commit() {
-    let plan = run("--rate 10 --commit-interval 100ms --producers 2 --prices r2 --verbose");
+    let plan =
+        run("--rate 10 --commit-interval 100ms --producers 2 --group-commit --prices r2 --verbose");
 
     let advice = "(--producers 1 --group-commit=false)";
     plan.exits(0).check(plan.stdout.contains(advice), advice);

@@ -318,7 +318,11 @@ fn a_report_names_runs_by_the_setting_that_differs() {
     let plain = s3mq(&format!("{bench} plain")).run();
     for (options, names) in [
         ("--producers 2", ["1 producer", "2 producers"]),
-        ("--producers 4", ["1 producer", "group commit, 4 producers"]),
+        ("--producers 4", ["1 producer", "4 producers"]),
+        (
+            "--producers 4 --group-commit",
+            ["1 producer", "group commit, 4 producers"],
+        ),
         ("--commit-interval 200ms", ["1000 ms", "200 ms"]),
         ("--message-size 1kB", ["17 bytes", "1,000 bytes"]),
         ("--no-hedging", ["hedging", "no hedging"]),

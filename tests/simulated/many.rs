@@ -214,16 +214,19 @@ fn a_producer_that_has_no_key_of_its_own_sends_nothing() {
 }
 
 #[test]
-fn few_producers_commit_together_only_if_their_commits_would_be_close() {
-    for (interval_ms, is_together) in [(100, true), (700, false)] {
-        let flags = format!(
-            "--rate 9 --producers 3 --seconds-to-stream 1 --autocommit-duration-ms {interval_ms}"
-        );
-        let bench = s3mq(&format!("bench {flags}")).run();
-        bench.exits(0).check(
-            bench.said().contains("of all producers together") == is_together,
-            "the default",
-        );
+fn a_run_that_is_too_short_for_joining_a_group_says_so() {
+    for (flags, is_too_short) in [
+        ("--rate 100 --duration 4s", true),
+        ("--rate 100 --duration 20s", false),
+        ("--rate 100 --duration 4s --group-commit", false),
+        ("--rate 1 --duration 4s", false),
+    ] {
+        let bench = s3mq(&format!(
+            "bench --producers 4 --commit-interval 500ms {flags}"
+        ))
+        .run();
+        let says_so = bench.exits(0).said().contains("warm-up was too short");
+        bench.check(says_so == is_too_short, flags);
     }
 }
 

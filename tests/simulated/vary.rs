@@ -19,7 +19,7 @@ fn variants(command: &Finished) -> Vec<String> {
 #[test]
 fn every_combination_runs_and_all_share_a_summary_and_a_picture() {
     let bench = s3mq(
-        "bench --duration 3 --rate 40 --quiet --commit-interval 200ms \
+        "bench --duration 10 --rate 40 --quiet --commit-interval 200ms \
          --vary message-size=100B,1KB --vary producers=1,4",
     )
     .run();
@@ -45,7 +45,7 @@ fn every_combination_runs_and_all_share_a_summary_and_a_picture() {
         ]
     );
     let result = bench.json("benchmark-results/message-size-1KB_producers-4/40.json");
-    assert_eq!(result["result"]["producer"]["data_bytes"], 120_000);
+    assert_eq!(result["result"]["producer"]["data_bytes"], 400_000);
 
     let picture = bench.read("benchmark-results/latency.svg");
     for words in [">message-size<", ">100B<", ">1KB<", "p50 (producers=4"] {

@@ -154,7 +154,7 @@ fn bench_command(
         "s3mq bench --rate {rate} --commit-interval {}",
         best.interval_name().replace(' ', "")
     )];
-    if best.spec.has_group_commit() {
+    if best.spec.expects_group_commit() {
         words.push("--group-commit".to_owned());
     } else if spec.topic.producers > spec.topic.tables {
         words.push("--group-commit=false".to_owned());

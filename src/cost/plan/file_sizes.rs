@@ -10,6 +10,7 @@ use std::collections::HashMap;
 
 use super::PlanError;
 use crate::base::units::Rate;
+use crate::cost::Deployment;
 use crate::spec::info::RunInfo;
 use crate::spec::workload::compression::SAMPLE_START_US;
 use crate::spec::workload::{MessageKeys, Payload, Records, Sampling, footer_bytes};
@@ -142,6 +143,7 @@ struct SampleFile<'a> {
     rate: Rate,
     keys: Option<MessageKeys>,
     batch: Batch,
+    has_group_commit: bool,
     /// The time of the last hand-over, in units of [`HAND_OVER_US`].
     last_hand_over: i64,
 }
@@ -157,6 +159,7 @@ impl<'a> SampleFile<'a> {
             rate,
             keys: info.spec.keys(records),
             batch,
+            has_group_commit: Deployment::new(info).has_group_commit(rate.per_second()),
             last_hand_over: 0,
         }
     }
@@ -169,7 +172,7 @@ impl<'a> SampleFile<'a> {
 
         // With group commit, the data file itself contains the times at which its messages were
         // handed over.
-        if spec.has_group_commit() && due_us / HAND_OVER_US != self.last_hand_over {
+        if self.has_group_commit && due_us / HAND_OVER_US != self.last_hand_over {
             self.last_hand_over = due_us / HAND_OVER_US;
             self.batch.handed_over_at(due_us);
             self.batch.sealed_at(due_us);

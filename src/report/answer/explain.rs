@@ -21,15 +21,11 @@ use crate::report::answer::notes::{blocked_deliveries, obstacles};
 use crate::results::cause::Cause;
 use crate::results::events::SubscriptionSummary;
 use crate::results::result::{Outcome, StepReport};
-use crate::spec::info::RunInfo;
 use crate::spec::store::StoreKind;
 
 /// A store may be far away if a round trip to it takes longer than this while it is idle. S3 takes
 /// about 30 ms within its region.
 const DISTANT_ROUND_TRIP_SECONDS: f64 = 0.07;
-
-pub(super) const SHORTER_THAN_INTERVAL: &str =
-    "a run shorter than its commit interval understates latency";
 
 const MORE_HANDLERS: &str = "try more --receivers, with --subscription-type shared";
 
@@ -184,11 +180,7 @@ impl<'a> Focus<'a> {
 
     /// Adds the ways in which the run differs from production.
     fn add_conditions(&self, findings: &mut Findings) {
-        let mut conditions = store_conditions(self.sweep.info());
-        if ended_within_first_interval(self.shown) {
-            conditions.push(SHORTER_THAN_INTERVAL);
-        }
-        for condition in conditions {
+        for condition in unlike_production(self.sweep) {
             findings.conditions.add_about(self.sweep.label(), condition);
         }
     }
@@ -319,9 +311,9 @@ impl Findings {
     }
 }
 
-/// The reasons why the figures don't describe a real, healthy store.
-pub(super) fn store_conditions(info: &RunInfo) -> Vec<&'static str> {
-    let store = info.environment.store_traits;
+/// The ways in which the runs of a sweep differ from production.
+pub(super) fn unlike_production(sweep: &Sweep) -> Vec<&'static str> {
+    let store = sweep.info().environment.store_traits;
     let mut conditions = Vec::new();
     if store.is_modelled {
         conditions.push("this is a simulation with modelled times");
@@ -331,12 +323,18 @@ pub(super) fn store_conditions(info: &RunInfo) -> Vec<&'static str> {
     if store.has_faults {
         conditions.push("faults were injected");
     }
+    if sweep.runs().any(ended_within_first_interval) {
+        conditions.push("a run shorter than its commit interval understates latency");
+    }
+    if sweep.runs().any(Run::was_measured_before_joining) {
+        conditions.push("the warm-up was too short for the producers to join group commit");
+    }
     conditions
 }
 
 /// Whether a run on a store was shorter than its commit interval. A producer commits when it ends,
 /// so no message of such a run waits for a whole interval.
-pub(super) fn ended_within_first_interval(run: &Run) -> bool {
+fn ended_within_first_interval(run: &Run) -> bool {
     let Some(interval_ms) = run.info.spec.commit_ms() else {
         return false;
     };

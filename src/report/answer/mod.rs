@@ -40,7 +40,7 @@ use crate::judge::assessment::Decision;
 use crate::judge::lead::{Lead, Theme};
 use crate::judge::result_set::{Kind, ResultSet};
 use crate::judge::sweep::Sweep;
-use crate::judge::workload::{settings_as_chosen, workload_clause};
+use crate::judge::workload::{settings_of_each_system, workload_clause};
 use crate::results::read_error::ReadError;
 use crate::spec::variant::distinct;
 use explain::Focus;
@@ -191,9 +191,8 @@ impl ResultSet {
             findings.add_capacity(sweep);
         }
 
-        let infos: Vec<_> = sweeps.iter().map(Sweep::info).collect();
-        findings.settings = settings_as_chosen(sweeps);
-        findings.conditions.add_first(workload_clause(&infos));
+        findings.settings = settings_of_each_system(sweeps);
+        findings.conditions.add_first(workload_clause(sweeps));
         let variants = distinct(sweeps.iter().map(|sweep| &sweep.variant));
         if let [only] = variants.as_slice()
             && !only.workload().is_empty()

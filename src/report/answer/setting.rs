@@ -1,14 +1,14 @@
 //! Says how all runs of a result set were made, for the caption of a chart.
 
 use super::aging::aging_paragraph;
-use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
+use super::explain::unlike_production;
 use super::finding_list::FindingList;
 use super::headline::caption_clauses;
 use super::wording::{paragraph, place_and_duration};
 use crate::base::amounts::counted;
 use crate::judge::result_set::ResultSet;
 use crate::judge::sweep::Sweep;
-use crate::judge::workload::{settings_as_chosen, workload_clause};
+use crate::judge::workload::{settings_of_each_system, workload_clause};
 use crate::spec::info::RunInfo;
 
 impl ResultSet {
@@ -56,10 +56,7 @@ fn conditions(results: &ResultSet) -> Vec<String> {
 }
 
 fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
-    let mut conditions = store_conditions(sweep.info());
-    if sweep.runs().any(ended_within_first_interval) {
-        conditions.push(SHORTER_THAN_INTERVAL);
-    }
+    let mut conditions = unlike_production(sweep);
     if sweep
         .runs()
         .any(|run| run.measured.consumer.pause.is_some())
@@ -72,8 +69,7 @@ fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
 /// Describes the messages and the settings. It adds the roles and the rate if all runs agree in
 /// them.
 fn workload(sweeps: &[Sweep]) -> String {
-    let infos: Vec<_> = sweeps.iter().map(Sweep::info).collect();
-    let mut clause = workload_clause(&infos);
+    let mut clause = workload_clause(sweeps);
 
     let mut all_roles: Vec<_> = sweeps
         .iter()
@@ -93,7 +89,7 @@ fn workload(sweeps: &[Sweep]) -> String {
         clause += &format!("; {} messages/s", rate.grouped());
     }
     let mut clauses = vec![clause];
-    clauses.extend(settings_as_chosen(sweeps));
+    clauses.extend(settings_of_each_system(sweeps));
     paragraph(&clauses)
 }
 

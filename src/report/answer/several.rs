@@ -2,7 +2,7 @@
 //! that are compared, or different sweeps that are shown side by side.
 
 use super::capacity::capacities_clause;
-use super::explain::{Focus, Relevance, store_conditions};
+use super::explain::{Focus, Relevance, unlike_production};
 use super::findings::Findings;
 use super::table::Row;
 use super::verdict::success_phrase;
@@ -67,7 +67,7 @@ impl Body {
 
         let mut findings = Findings::default();
         for sweep in runs {
-            for condition in store_conditions(sweep.info()) {
+            for condition in unlike_production(sweep) {
                 findings.conditions.add(condition);
             }
             if let Some(run) = sweep.run_at(rate) {

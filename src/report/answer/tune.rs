@@ -100,8 +100,8 @@ fn recommendation(sweeps: &[Sweep], best: &Sweep) -> String {
     // group by themselves.
     let has_tried_group_commit = sweeps
         .iter()
-        .any(|sweep| sweep.info().spec.has_group_commit());
-    if has_tried_group_commit && !best.info().spec.has_group_commit() {
+        .any(|sweep| sweep.info().spec.expects_group_commit());
+    if has_tried_group_commit && !best.info().spec.expects_group_commit() {
         clause += " without group commit";
     }
     clause

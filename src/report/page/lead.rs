@@ -212,7 +212,7 @@ fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
 fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Rate) {
     for (has_group_commit, suffix) in [(false, ""), (true, " with group commit")] {
         let is_on_line =
-            |trial: &Trial| trial.sweep.info().spec.has_group_commit() == has_group_commit;
+            |trial: &Trial| trial.sweep.info().spec.expects_group_commit() == has_group_commit;
         if !trials.iter().any(is_on_line) {
             continue;
         }

@@ -110,10 +110,10 @@ fn configs_for_interval(
         return Ok(vec![as_given.in_directory(&name)]);
     }
 
-    timing.group_commit = Some(spec.has_group_commit());
+    timing.group_commit = Some(spec.expects_group_commit());
     let mut configs = vec![session.config().retimed(timing)?.in_directory(&name)];
-    timing.group_commit = Some(!spec.has_group_commit());
-    if spec.has_group_commit() {
+    timing.group_commit = Some(!spec.expects_group_commit());
+    if spec.expects_group_commit() {
         let ungrouped = session.config().retimed(timing)?;
         configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
     } else if Deployment::new(&as_given.info).suits_group_commit(rate) {

@@ -44,7 +44,7 @@ impl Preload {
             options: PreloadOptions {
                 versions: table.preload_versions,
                 producers,
-                group_commit: spec.has_group_commit(),
+                group_commit: spec.expects_group_commit(),
                 checkpoint_interval: table.checkpoint_interval(),
                 columns,
                 append_to_existing: false,

@@ -113,24 +113,6 @@ impl Setup {
             eprint_warning(&warning);
         }
     }
-
-    /// Warns if producers are measured while they are still joining their group.
-    pub(super) fn warn_of_short_warmup(&self) {
-        let mut needed_seconds: f64 = 0.0;
-        for VariantSetup { config, .. } in self.on_delta() {
-            let spec = &config.info.spec;
-            let seconds = spec.time_to_join().unwrap_or_default().as_secs_f64();
-            if spec.timing.warmup_seconds < seconds - 1e-6 {
-                needed_seconds = needed_seconds.max(seconds.ceil());
-            }
-        }
-        if needed_seconds > 0.0 {
-            eprint_warning(&format!(
-                "the producers need about {needed_seconds} s to join group commit, which is longer \
-                 than the warm-up; raise --duration or --warmup, or give --group-commit"
-            ));
-        }
-    }
 }
 
 impl VariantSetup {

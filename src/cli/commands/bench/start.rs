@@ -54,7 +54,6 @@ impl Setup {
         let cluster = args.transport.cluster()?;
         self.check_each(VariantSetup::check_limits)?;
         self.warn_of_repeated_records();
-        self.warn_of_short_warmup();
         if args.output.keep_data && self.on_delta().count() > 1 {
             eprint_warning(
                 "the variants reuse their queues, so --keep-data keeps only the last variant's messages",

@@ -97,7 +97,7 @@ impl<'a> PlannedRate<'a> {
     /// The messages and the processes, as a clause.
     pub(super) fn workload(self) -> String {
         let info = &self.plan.info;
-        let workload = planned_workload_clause(info);
+        let workload = planned_workload_clause(&info.with_group_commit(self.rate.group_commit));
         format!("{workload}; {}", roles_in_words(info))
     }
 }

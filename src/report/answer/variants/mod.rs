@@ -3,7 +3,7 @@
 pub(super) mod clauses;
 
 use self::clauses::{difference_clauses, objective_clause, sustained_clause};
-use super::explain::{Focus, Relevance, store_conditions};
+use super::explain::{Focus, Relevance, unlike_production};
 use super::finding_list::Subject;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
@@ -58,7 +58,7 @@ impl Body {
         let mut chosen_first: Vec<_> = sweeps.iter().collect();
         chosen_first.sort_by_key(|sweep| sweep.name != chosen.sweep.name);
         for sweep in chosen_first {
-            for condition in store_conditions(sweep.info()) {
+            for condition in unlike_production(sweep) {
                 body.findings.conditions.add(condition);
             }
             // The variants are compared at each rate, so the doubts of each rate matter.

@@ -3,10 +3,10 @@
 use super::tables::Bench;
 
 #[test]
-fn several_producers_of_a_table_commit_together_unless_told_otherwise() {
+fn the_producers_of_a_table_share_their_commits_with_group_commit() {
     // Twenty intervals, and the end of each stream.
     for (flags, commits) in [
-        ("", 20.0..=28.0),
+        ("--group-commit", 20.0..=28.0),
         ("--group-commit=false", 80.0..=88.0),
         ("--tables 4", 80.0..=88.0),
     ] {

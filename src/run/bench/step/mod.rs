@@ -395,7 +395,7 @@ impl Step<'_> {
         let earliest_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
         let spec = &self.config.info.spec;
         let interval = spec.batch_interval();
-        if !spec.has_group_commit() || interval > spec.timing.duration.as_duration() {
+        if !spec.expects_group_commit() || interval > spec.timing.duration.as_duration() {
             return earliest_us;
         }
 

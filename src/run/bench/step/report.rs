@@ -123,7 +123,7 @@ impl Step<'_> {
         let report = StepReport {
             rate: self.rate,
             transport: self.config.info.spec.transport(),
-            client: spec.stored_table().client(),
+            client: spec.client().unwrap_or_default(),
             verdict: Verdict::from_causes(&judgement.causes),
             causes: judgement.causes,
             lost_is_incomplete: consumer.lost_is_incomplete(),

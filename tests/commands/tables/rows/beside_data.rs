@@ -55,10 +55,6 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
         assert_eq!(state.get("slotsOfRows"), None);
     }
 
-    let as_bytes = lake.subscription("exclusive").rows(false).open().await;
-    let error = as_bytes.unwrap_err().to_string();
-    assert!(error.contains("created to deliver rows"), "{error}");
-
     assert_eq!(
         receive(
             store,

@@ -26,6 +26,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(1);
 /// gathered longer ago. Retention may delete an old file that no commit adds, so such a file is
 /// left to its own producer.
 const STALE_AFTER: Duration = Duration::from_secs(30);
+
 /// A stored file of another producer.
 #[derive(Debug)]
 struct GatheredFile {

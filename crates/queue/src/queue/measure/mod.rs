@@ -26,4 +26,4 @@ pub use crate::subscription::Activity;
 pub use crate::table::checkpoint::CheckpointCost;
 
 /// What a consumer that measures receives.
-pub type Received = crate::consume::received::Received<crate::MessageBatch>;
+pub type Received = crate::consume::received::Received<super::MessageBatch>;

@@ -158,6 +158,10 @@ impl ProducerBuilder {
         let Err(problem) = table.check_columns(given) else {
             return Ok(None);
         };
+        // The commands that send test messages can't add columns.
+        if lake.is_for_tests {
+            return Err(refused(Unsupported::new(problem.to_string())));
+        }
         // The error suggests `add_columns` only if adding the columns would succeed.
         with_columns(opened, given).map_err(refused)?;
         let remedy = Remedy::AddColumns;

@@ -165,7 +165,8 @@ fn a_member_that_opens_the_table_is_not_idle() {
 
             let waited = subscription.activity().waited_seconds;
             assert!(waited[&WaitReason::Reads] > 0.49, "{waited:?}");
-            assert!(waited[&WaitReason::Data] < 0.01, "{waited:?}");
+            let idle_seconds = waited.get(&WaitReason::Data).unwrap_or(&0.0);
+            assert!(*idle_seconds < 0.01, "{waited:?}");
 
             sleep(SECOND).await;
             subscription.close().await.unwrap();
