@@ -68,7 +68,7 @@ pub(crate) fn nothing_measured() -> StepReport {
     StepReport {
         rate: "1".parse().unwrap(),
         transport: TransportKind::Delta,
-        client: Client::S3mq,
+        client: Some(Client::S3mq),
         fleet: None,
         verdict: Verdict {
             outcome: Outcome::Collapsed,

@@ -165,7 +165,7 @@ impl Run {
         let is_steady = self.outcome() == Outcome::Sustained
             && self.measured.has_steady_state()
             && self.measured.fewer_commits.is_none()
-            && !self.measured.client.ages();
+            && !self.measured.ages();
         if self.measured.bill.is_none() || !is_steady || !self.passes_apart_from_cost {
             return Vec::new();
         }

@@ -66,7 +66,7 @@ impl Figure {
             Self::Mean => Ok(measured_latency(step)?.mean_us / 1e6),
             Self::Achieved => step.producer.achieved_rate.ok_or(NoValue::NothingSent),
             // Such a client seems cheaper the more it slows, so its cost decides nothing.
-            Self::Cost if step.client.ages() => Err(NoValue::AgingClient),
+            Self::Cost if step.ages() => Err(NoValue::AgingClient),
             Self::Cost => match MonthlyCost::if_known(step) {
                 Some(cost) => Ok(cost.ranked_usd()),
                 None => Err(NoValue::UnknownBrokerCost),

@@ -42,7 +42,7 @@ pub(crate) fn overlapped_us(round_trips_us: u64) -> f64 {
 /// The part of a run's floor that is for requests; `None` if its round trips weren't measured. The
 /// deltalake library has no such floor, because its requests don't overlap and its commits age.
 fn requests_floor_us(step: &StepReport) -> Option<f64> {
-    match step.client {
+    match step.client? {
         Client::S3mq => step.round_trips_us.map(overlapped_us),
         Client::Deltalake => None,
     }

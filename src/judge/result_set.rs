@@ -270,9 +270,7 @@ impl ResultSet {
 }
 
 fn has_aging_client(sweeps: &[Sweep]) -> bool {
-    sweeps
-        .iter()
-        .any(|sweep| sweep.first().measured.client.ages())
+    sweeps.iter().any(|sweep| sweep.first().measured.ages())
 }
 
 /// Whether a client that ages ran without our own beside it.
@@ -289,7 +287,7 @@ fn refuse_cost_of_aging_client(sweeps: &[Sweep]) -> Result<(), ReadError> {
     }
     for sweep in sweeps {
         let limits_cost = sweep.objective().iter().any(Assertion::is_about_cost);
-        if limits_cost && sweep.first().measured.client.ages() {
+        if limits_cost && sweep.first().measured.ages() {
             return Err(ReadError::CostOfAgingClient(sweep.directory.clone()));
         }
     }

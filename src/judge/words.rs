@@ -56,10 +56,9 @@ impl Run {
 
     /// The name of the client, or "Kafka".
     pub(crate) fn system(&self) -> String {
-        if self.measured.has_store() {
-            self.measured.client.to_string()
-        } else {
-            self.name().to_owned()
+        match self.measured.client {
+            Some(client) => client.to_string(),
+            None => self.name().to_owned(),
         }
     }
 
@@ -68,8 +67,8 @@ impl Run {
     pub(crate) fn subject(&self) -> String {
         let name = self.name();
         match self.measured.client {
-            Client::S3mq => name.to_owned(),
-            Client::Deltalake => format!("{} on {name}", self.measured.client),
+            Some(Client::S3mq) | None => name.to_owned(),
+            Some(library @ Client::Deltalake) => format!("{library} on {name}"),
         }
     }
 

@@ -22,7 +22,7 @@ pub(super) fn log_age_table(preload_versions: u64, runs: &[Run]) -> String {
     text.push_str(&text_table(runs.iter().map(row), &[]));
     text.push_str("`open ms` and `RSS growth` show the producer first, then the consumer\n");
     for run in runs {
-        if run.measured.client.ages() {
+        if run.measured.ages() {
             text.push_str(&format!(
                 "rate {}: {}\n",
                 run.rate().grouped(),

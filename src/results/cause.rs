@@ -146,8 +146,8 @@ impl StepReport {
         }
         if self.verdict.harness_bound {
             let remark = match self.client {
-                Client::S3mq => "slow client",
-                Client::Deltalake => "slow machine",
+                Some(Client::S3mq) | None => "slow client",
+                Some(Client::Deltalake) => "slow machine",
             };
             remarks.push(remark.to_owned());
         }

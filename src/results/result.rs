@@ -96,8 +96,9 @@ pub(crate) struct StepReport {
     #[serde(default)]
     pub(crate) transport: TransportKind,
     /// A copy of the run's client, for the rules that see only this result. A file has it in `run`.
+    /// Kafka has none.
     #[serde(skip)]
-    pub(crate) client: Client,
+    pub(crate) client: Option<Client>,
     /// The hosts of the roles, if these ran on workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fleet: Option<FleetReport>,
@@ -252,6 +253,11 @@ impl StepReport {
     /// Whether an object store carried the messages, so that there are requests and files.
     pub(crate) fn has_store(&self) -> bool {
         self.transport == TransportKind::Delta
+    }
+
+    /// See [`Client::ages`].
+    pub(crate) fn ages(&self) -> bool {
+        self.client.is_some_and(Client::ages)
     }
 
     /// The p99 of the latency; `None` if nothing was measured.

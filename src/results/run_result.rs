@@ -73,7 +73,7 @@ impl RunResult {
                 error,
             })?;
         run.missing = missing;
-        run.result.client = run.info.spec.client().unwrap_or_default();
+        run.result.client = run.info.spec.client();
         run.file = path.with_file_name(format!("{}.json", file.rate));
 
         // Older results lack these fields.

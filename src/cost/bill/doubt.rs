@@ -84,7 +84,7 @@ pub(crate) fn is_uneven(step: &StepReport) -> bool {
 /// Whether a run was uneven, although a repetition may be steady. A client that ages slows down in
 /// every run.
 fn is_unexpectedly_uneven(step: &StepReport) -> bool {
-    is_uneven(step) && !step.client.ages()
+    is_uneven(step) && !step.ages()
 }
 
 /// A range of monthly bills, in dollars.

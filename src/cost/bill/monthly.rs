@@ -42,7 +42,7 @@ impl MonthlyCost {
             polling_usd: step.polling_usd_per_month.unwrap_or(0.0),
             unevenness_usd: (dearest_usd - all_commits_usd).max(0.0),
             doubts: cost_doubts(step),
-            is_at_run_pace: step.client.ages(),
+            is_at_run_pace: step.ages(),
         }
     }
 
@@ -130,7 +130,7 @@ impl fmt::Display for MonthlyCost {
 /// The minimum cost of a run; `None` if it has no bill, or if its client ages and so has no steady
 /// number of commits.
 pub(crate) fn minimum_usd(step: &StepReport) -> Option<f64> {
-    if step.client.ages() {
+    if step.ages() {
         return None;
     }
     Some(step.bill?.floor.total())

@@ -27,9 +27,8 @@ impl Stored {
     /// error of the run, so the run must be sustained and steady. The oldest results don't record
     /// the size of their files.
     pub(crate) fn predicted(step: &StepReport, deployment: &Deployment) -> Option<Self> {
-        let is_steady = step.verdict.outcome == Outcome::Sustained
-            && !has_rough_traffic(step)
-            && !step.client.ages();
+        let is_steady =
+            step.verdict.outcome == Outcome::Sustained && !has_rough_traffic(step) && !step.ages();
         if !is_steady || !step.has_store() || step.producer.file_bytes == 0 {
             return None;
         }

@@ -46,7 +46,7 @@ impl Check {
             .filter(|limit| fails && limit.excuses(condition, outcome, commit_wait_seconds));
         let undecided_reason = if fails && step.is_lossy() {
             None
-        } else if condition.is_about_cost() && step.client.ages() {
+        } else if condition.is_about_cost() && step.ages() {
             Some(UndecidedReason::AgingCost)
         } else if excuse == Some(OtherLimit::Kafka) {
             Some(UndecidedReason::Throttled)

@@ -373,7 +373,7 @@ impl Limit {
             return Ok(());
         };
         let mut steps = sets.into_iter().flat_map(RunSet::steps);
-        if steps.any(|step| step.client.ages()) {
+        if steps.any(|step| step.ages()) {
             return Err(CompareError::CostOfAgingClient(*limit));
         }
         Ok(())

@@ -38,11 +38,10 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         notes.extend_from_slice(&set.notes);
     }
     let mut runs = before.steps().chain(after.steps());
-    if let Some(run) = runs.find(|run| run.client.ages()) {
+    if let Some(client) = runs.find_map(|run| run.client.filter(|client| client.ages())) {
         notes.push(format!(
-            "the commits of {} slow as its log grows, so its figures hold only for runs of this \
-             length",
-            run.client
+            "the commits of {client} slow as its log grows, so its figures hold only for runs of \
+             this length"
         ));
     }
     notes.extend(on_library_versions(before, after));
@@ -86,7 +85,7 @@ fn on_library_versions(before: &RunSet, after: &RunSet) -> Option<String> {
     let mut versions = Vec::new();
     for run in before.runs.iter().chain(&after.runs).flatten() {
         let version = run.info.origin.deltalake_version.as_str();
-        if run.measured.client == Client::Deltalake && !versions.contains(&version) {
+        if run.measured.client == Some(Client::Deltalake) && !versions.contains(&version) {
             versions.push(version);
         }
     }

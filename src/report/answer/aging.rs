@@ -8,6 +8,7 @@ use crate::base::measure::Aging;
 use crate::base::units::grouped;
 use crate::judge::sweep::Sweep;
 use crate::results::result::StepReport;
+use crate::spec::client::Client;
 
 const ADVICE: &str = "A longer log may be slower; measure one with --preload-versions.";
 const ON_COST: &str = "The cost of deltalake is that of this run's pace.";
@@ -22,7 +23,7 @@ impl<'a> AgingRun<'a> {
     fn all_in(sweeps: &'a [Sweep]) -> Vec<Self> {
         let mut runs = Vec::new();
         for sweep in sweeps {
-            for run in sweep.runs().filter(|run| run.measured.client.ages()) {
+            for run in sweep.runs().filter(|run| run.measured.ages()) {
                 runs.push(Self {
                     sweep,
                     step: &run.measured,
@@ -41,9 +42,7 @@ impl<'a> AgingRun<'a> {
 
     /// The rate, with the sweep's name if the client alone doesn't identify the sweep.
     fn name(&self, sweeps: &[Sweep]) -> String {
-        let aging_sweeps = sweeps
-            .iter()
-            .filter(|sweep| sweep.first().measured.client.ages());
+        let aging_sweeps = sweeps.iter().filter(|sweep| sweep.first().measured.ages());
         if aging_sweeps.count() == 1 {
             return format!("{}/s", self.step.rate.grouped());
         }
@@ -87,7 +86,7 @@ impl Findings {
         self.details.add(format!(
             "the latencies of {} and their confidence intervals hold only for a log of this \
              length, and its cost leaves out the storage of checkpoints",
-            first.step.client
+            Client::Deltalake
         ));
     }
 }
@@ -109,7 +108,7 @@ pub(super) fn aging_paragraph(sweeps: &[Sweep]) -> Option<String> {
 
 /// Says how the commits of one run changed, and at which length of the log.
 pub(crate) fn aging_clause(step: &StepReport) -> String {
-    let client = step.client;
+    let client = Client::Deltalake;
     let Some(aging) = &step.aging else {
         let mut clause = format!(
             "the run was too short to tell whether {client}'s commits slow, which takes two \

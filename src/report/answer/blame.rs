@@ -56,7 +56,7 @@ pub(crate) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
     if !has_enough_samples(step) {
         return Vec::new();
     }
-    if step.client == Client::Deltalake {
+    if step.client == Some(Client::Deltalake) {
         return Vec::from_iter(blame_library(step, interval_us));
     }
     let stages = &step.consumer.stages;

@@ -150,8 +150,8 @@ impl<'a> ChoiceWords<'a> {
         let is_about_priced_store = condition == Some(Condition::PricedStoreMeetsObjective);
 
         let mut name = self.sweeps[pick.id].name.clone();
-        if run.measured.has_store() {
-            let mut system = run.measured.client.to_string();
+        if let Some(client) = run.measured.client {
+            let mut system = client.to_string();
             if is_about_priced_store || !run.is_measured_elsewhere() {
                 system += &format!(" on {}", run.priced_store());
             }

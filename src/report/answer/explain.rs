@@ -247,7 +247,7 @@ impl Findings {
         }
         for &index in &contest.undecided_rivals {
             let rival = &sweeps[index];
-            let advantage = if rival.first().measured.client.ages() {
+            let advantage = if rival.first().measured.ages() {
                 "longer"
             } else {
                 "cheaper"

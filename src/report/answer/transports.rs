@@ -19,7 +19,7 @@ impl Body {
         let findings = &mut body.findings;
         on_kafka.explain(findings);
         // `tune` refuses a client that ages.
-        if store.highest_passed().is_none() && !on_store.shown.measured.client.ages() {
+        if store.highest_passed().is_none() && !on_store.shown.measured.ages() {
             findings
                 .hints
                 .add("`s3mq tune` tries other commit intervals");

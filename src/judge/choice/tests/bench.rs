@@ -154,7 +154,7 @@ impl Bench {
             rate: "10000".parse().unwrap(),
             consumer: latencies.consumer,
             confidence_intervals: latencies.confidence_intervals,
-            client: candidate.client.unwrap_or_default(),
+            client: candidate.client,
             machine_load: candidate.load,
             ..costing(candidate.usd)
         };

@@ -194,8 +194,12 @@ fn objective_name(contests: &[Contest], sweeps: &[Sweep]) -> String {
 pub(in crate::report::answer) fn sustained_clause(all: &[Sweep]) -> String {
     let sweeps = &alternatives(all);
     let first = sweeps[0];
-    let clients = distinct(sweeps.iter().map(|sweep| sweep.first().measured.client));
-    let store = if clients.len() == 1 {
+    let clients = distinct(
+        sweeps
+            .iter()
+            .filter_map(|sweep| sweep.first().measured.client),
+    );
+    let store = if clients.len() <= 1 {
         first.first().subject()
     } else {
         first.first().name().to_owned()

@@ -95,7 +95,7 @@ impl Body {
     fn compare_costs_of(&mut self, chosen: &Focus) {
         let findings = &mut self.findings;
         findings.costs = CostFinding::of_run(chosen.shown, chosen.sweep);
-        if findings.costs.is_some() && !chosen.shown.measured.client.ages() {
+        if findings.costs.is_some() && !chosen.shown.measured.ages() {
             let name = &chosen.sweep.name;
             findings
                 .conditions

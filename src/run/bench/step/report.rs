@@ -68,13 +68,13 @@ impl Step<'_> {
             Outcome::Degrading | Outcome::Collapsed
         ) {
             match report.client {
-                Client::S3mq => record_bottleneck(
+                Some(Client::S3mq) | None => record_bottleneck(
                     &mut report,
                     spec.batch_interval(),
                     &bandwidth_limits,
                     window_limit,
                 ),
-                Client::Deltalake => attribute_busy_cores(&mut report),
+                Some(Client::Deltalake) => attribute_busy_cores(&mut report),
             }
         }
         if let Some(path) = &self.config.payload_path {
@@ -123,7 +123,7 @@ impl Step<'_> {
         let report = StepReport {
             rate: self.rate,
             transport: self.config.info.spec.transport(),
-            client: spec.client().unwrap_or_default(),
+            client: spec.client(),
             verdict: Verdict::from_causes(&judgement.causes),
             causes: judgement.causes,
             lost_is_incomplete: consumer.lost_is_incomplete(),

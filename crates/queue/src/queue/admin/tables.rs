@@ -9,7 +9,7 @@ use crate::log::lake::{Discovery, Lake};
 use crate::produce::preload::{PreloadOptions, Preloaded, preload};
 use crate::queue::preflight::{Preflights, SharedPreflight};
 use crate::queue::{Error, Queue};
-use crate::retention::preview::{RoundEffects, RoundPreview, held_back, preview};
+use crate::retention::preview::{RoundEffects, held_back, preview};
 use crate::retention::{self, Maintained, RetentionOptions, SubscriptionBehind};
 use crate::storage::{self, Prefix, Requests, Store};
 use crate::table::access::is_created_by_s3mq;
@@ -121,15 +121,8 @@ impl Queue {
         })
     }
 
-    /// What [`Self::maintain`] would expire. Writes nothing.
-    pub fn preview_round<'a>(
-        &'a self,
-        options: &'a RetentionOptions,
-    ) -> BoxFuture<'a, Result<RoundPreview, Error>> {
-        Box::pin(async move { Ok(self.round_effects(options).await?.preview) })
-    }
-
-    /// Like [`Self::preview_round`], with the round's effects on small files and on the log.
+    /// What [`Self::maintain`] would expire, and its effects on small files and on the log. Writes
+    /// nothing.
     pub fn round_effects<'a>(
         &'a self,
         options: &'a RetentionOptions,

@@ -149,7 +149,7 @@ async fn a_subscription_without_a_backlog_holds_no_message_back() {
         ..an_hour()
     };
 
-    let preview = queue.preview_round(&options).await.unwrap();
+    let preview = queue.round_effects(&options).await.unwrap().preview;
     let round = queue.maintain(&options).await.unwrap();
 
     let stats = queue.monitor("billing").unwrap().stats().await.unwrap();
