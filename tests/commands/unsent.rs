@@ -59,6 +59,27 @@ fn schema_file() -> tempfile::NamedTempFile {
 }
 
 #[test]
+fn a_pipe_stays_unread_if_its_messages_could_not_be_saved() {
+    let store = Store::start();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut reader, mut writer) = io::pipe().unwrap();
+    writer.write_all(b"paid\n").unwrap();
+    drop(writer);
+    let mut command = with_streams(&store, "send --lake-path t");
+    command.env("TMPDIR", directory.path().join("missing"));
+    command.stdin(reader.try_clone().unwrap());
+
+    let output = command.stderr(Stdio::piped()).output().unwrap();
+
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{error}");
+    assert!(error.contains("set TMPDIR"), "{error}");
+    let mut unread = String::new();
+    reader.read_to_string(&mut unread).unwrap();
+    assert_eq!(unread, "paid\n");
+}
+
+#[test]
 fn the_input_from_a_bad_line_on_is_saved_up_to_the_last_whole_line_that_was_read() {
     let schema = schema_file();
     let with_schema = format!("--schema {}", schema.path().display());

@@ -161,7 +161,10 @@ pub(crate) async fn send(
             );
         }
         Err(error) => {
-            failure.message += &format!("; the uncommitted messages couldn't be saved: {error}");
+            failure.message += &format!(
+                "; the uncommitted messages couldn't be saved ({error}), so send them again from \
+                 their source"
+            );
         }
     }
     Err(mark_if_interrupted(failure, stop))

@@ -10,6 +10,7 @@ use s3mq_system::Stream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use super::unsent::check_place_for_unsent;
 use crate::base::input::{self, PayloadFormat};
 
 /// The maximum number of bytes per read.
@@ -36,6 +37,9 @@ impl Input {
     pub(super) fn start(format: PayloadFormat) -> io::Result<Self> {
         let stdin = Stream::input()?;
         let is_file = stdin.regular_file().is_some();
+        if !is_file {
+            check_place_for_unsent()?;
+        }
         let (stop, keeps_reading) = io::pipe()?;
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let mut source = StoppableStream {

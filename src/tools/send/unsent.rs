@@ -81,6 +81,19 @@ impl<'options> Unsent<'options> {
     }
 }
 
+/// Fails if [`Unsent::save`] couldn't create its file. Before a pipe is read, that loses nothing.
+pub(super) fn check_place_for_unsent() -> io::Result<()> {
+    if let Err(error) = tempfile::tempfile() {
+        return Err(io::Error::other(format!(
+            "a failure would lose messages, since {} takes no temporary file ({}); set TMPDIR to \
+             a writable directory",
+            std::env::temp_dir().display(),
+            error.kind()
+        )));
+    }
+    Ok(())
+}
+
 /// Appends a message as a record that `send` reads as the same message, given the same options.
 fn push_record(options: &SendOptions, key: Option<&str>, data: &[u8], output: &mut Vec<u8>) {
     let mut prefix = String::new();
