@@ -123,7 +123,10 @@ pub(crate) enum CoreError {
          place outside that table"
     )]
     InsideTable { place: String, outer: String },
-    #[error("{0} isn't empty; give a new or empty place for the backup")]
+    #[error(
+        "{0} isn't empty; give a new or empty place for the backup, or delete an interrupted \
+         backup with `s3mq clean`"
+    )]
     NotEmpty(String),
     #[error(
         "the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages",

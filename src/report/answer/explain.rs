@@ -27,7 +27,7 @@ use crate::spec::store::StoreKind;
 /// about 30 ms within its region.
 const DISTANT_ROUND_TRIP_SECONDS: f64 = 0.07;
 
-const MORE_HANDLERS: &str = "try more --receivers, with --subscription-type shared";
+const MORE_HANDLERS: &str = "try more --receivers, with --subscription-type shared or key_shared";
 
 /// The results that an answer discusses for one store or cluster: at most two message rates.
 pub(super) struct Focus<'a> {
@@ -327,7 +327,7 @@ pub(super) fn unlike_production(sweep: &Sweep) -> Vec<&'static str> {
         conditions.push("a run shorter than its commit interval understates latency");
     }
     if sweep.runs().any(Run::was_measured_before_joining) {
-        conditions.push("the warm-up was too short for the producers to join group commit");
+        conditions.push("the warm-up was too short for the producers to join group commit, which raises the cost");
     }
     conditions
 }

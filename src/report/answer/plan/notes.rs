@@ -72,7 +72,8 @@ impl PlanAnswer<'_> {
             if let Some(limit) = topic.limit_of_handlers(planned.rate.rate) {
                 let clause = format!(
                     "the handlers can take at most {} messages a second, so the backlog would \
-                     grow; give a shared subscription more --receivers or --consumers",
+                     grow; give a shared or key_shared subscription more --receivers or \
+                     --consumers",
                     three_digits(limit)
                 );
                 list.add_about(Some(name.as_str()), clause);
