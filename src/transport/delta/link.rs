@@ -25,6 +25,7 @@ pub(super) struct Link {
     stall_threshold: Duration,
     /// The number of outages that earlier calls of [`Health::ended_stalls`] have examined.
     seen_outages: AtomicUsize,
+    pub(super) was_in_group: bool,
 }
 
 impl Link {
@@ -37,6 +38,7 @@ impl Link {
             steady: SteadyMeter::new(commit_interval),
             stall_threshold: StoreStalls::threshold(commit_interval),
             seen_outages: AtomicUsize::new(0),
+            was_in_group: false,
         }
     }
 
@@ -62,7 +64,7 @@ impl Link {
         let fitted = steady.map(|steady| Counters::from_array(steady.fitted));
         let loads = RoleLoads {
             steady: fitted.map(|counters| counters.by_purpose(role)),
-            thirds: steady.map(|steady| thirds(role, steady)),
+            thirds: steady.map(|steady| self.thirds(role, steady)),
             running: Counters::between(&self.opening, &sent).by_purpose(role),
         };
 
@@ -75,6 +77,18 @@ impl Link {
             steady_load: fitted.map(|counters| counters.all),
             loads: Some(Box::new(loads)),
         }
+    }
+
+    /// The request rates in each third of the run. Comparing them shows whether the store's speed
+    /// changed.
+    fn thirds(&self, role: Kind, steady: Steady<COUNTERS>) -> [Loads; 3] {
+        let mut thirds = steady.thirds;
+        // A new consumer is still learning when to poll, and producers race until their group has
+        // formed. Another rate in their first third doesn't mean that the store has changed.
+        if role == Kind::Consumer || self.was_in_group {
+            thirds[0] = steady.fitted;
+        }
+        thirds.map(|third| Counters::from_array(third).by_purpose(role))
     }
 }
 
@@ -100,18 +114,6 @@ fn large_transfers(store: &Store, role: Kind) -> Option<Transfers> {
         hashing_seconds: store.hashing_time().as_secs_f64(),
         connection_speed: transferred.connection_speed,
     })
-}
-
-/// A role's request rates in each third of the run. Comparing them shows whether the store's speed
-/// changed.
-fn thirds(role: Kind, steady: Steady<COUNTERS>) -> [Loads; 3] {
-    let mut thirds = steady.thirds;
-    // For a consumer, replace the first third with the steady-state rate. A new consumer is still
-    // learning when to poll, so a different rate then doesn't mean that the store has changed.
-    if role == Kind::Consumer {
-        thirds[0] = steady.fitted;
-    }
-    thirds.map(|third| Counters::from_array(third).by_purpose(role))
 }
 
 /// A role's requests, grouped by the kind of object that they access.

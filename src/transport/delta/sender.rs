@@ -109,6 +109,7 @@ impl Sender for TableSender {
                 (producer.epoch, producer.cold_open, producer.appended())
             }
         };
+        self.link.was_in_group = appended.grouped_files > 0;
         Sent {
             by,
             cold_open,

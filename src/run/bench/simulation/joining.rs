@@ -56,6 +56,17 @@ fn the_warm_up_covers_the_time_that_joining_takes() {
 }
 
 #[test]
+fn the_races_before_joining_are_not_taken_for_an_uneven_cost() {
+    let bench = Bench::at(200, "--duration 30s --producers 4")
+        .delaying("PUT", "*", 30)
+        .delaying("GET", "*", 15);
+
+    let thirds = bench.run().step.thirds_usd_per_month.unwrap();
+
+    assert!(thirds[0] < 1.1 * thirds[2], "{thirds:?}");
+}
+
+#[test]
 fn handlers_that_refuse_messages_carry_the_rate_and_lose_nothing() {
     for kind in ["shared", "key_shared"] {
         let bench = Bench::at(
