@@ -1,6 +1,7 @@
 //! Predicts how traffic changes at another rate, or with another deployment. docs/cost.md has the
 //! method.
 
+use super::calculated::PRODUCER_MISSES;
 use super::{EntryReads, Traffic};
 use crate::base::units::Rate;
 use crate::cost::{Deployment, Stored};
@@ -18,6 +19,10 @@ pub(crate) struct Scenario<'a> {
 }
 
 impl Scenario<'_> {
+    fn has_group_commit(self) -> bool {
+        self.deployment.has_group_commit(self.rate.per_second())
+    }
+
     /// The minimum traffic, with messages like those of `sample`.
     fn least_traffic(self, sample: &Traffic) -> Traffic {
         let sample = sample.with_larger_files(self.file_factor);
@@ -96,9 +101,15 @@ impl Traffic {
             old_least: old.loads,
             new_least: new.loads,
         };
+        let mut commits = projection.load(|loads| loads.commits);
+        // A group's members hardly miss an entry, so their traffic doesn't show how often they would
+        // on their own.
+        if before.has_group_commit() && !after.has_group_commit() {
+            commits.gets += PRODUCER_MISSES * new.entry_reads.producers;
+        }
         let loads = Loads {
             uploads: projection.data_load(|loads| loads.uploads, byte_growth),
-            commits: projection.load(|loads| loads.commits),
+            commits,
             downloads: projection.data_load(|loads| loads.downloads, byte_growth),
             finding_commits: projection
                 .load_with_excess(|loads| loads.finding_commits, poll_growth),
