@@ -67,7 +67,6 @@ pub(crate) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
     let waiting_us = waiting_us(step, interval_us).unwrap_or(0.0);
 
     let mut causes = Vec::new();
-    let mut has_long_delays = false;
     if let Some(round_trips_us) = step.round_trips_us
         && let Some(latency) = &step.consumer.latency
     {
@@ -84,10 +83,9 @@ pub(crate) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
             of_stage: |stage| stage.p99_us as f64,
         };
         let has_p99 = !latency.unsupported_percentiles.contains(&99);
-        has_long_delays = p99.is_far_above_floor(round_trips_us);
         if mean.is_far_above_floor(round_trips_us) {
             causes.extend(mean.blame_longest_stage(stages, round_trips_us));
-        } else if has_p99 && has_long_delays {
+        } else if has_p99 && p99.is_far_above_floor(round_trips_us) {
             causes.extend(p99.blame_longest_stage(stages, round_trips_us));
         }
     } else {
@@ -100,6 +98,12 @@ pub(crate) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
     }
 
     // Messages that a long delay holds up gain nothing from an earlier commit.
+    let p99_us = step
+        .consumer
+        .latency
+        .as_ref()
+        .map_or(0, |latency| latency.p99_us);
+    let has_long_delays = p99_us as f64 > MIN_EXCESS_FACTOR * interval_us;
     if may_shorten && !has_long_delays && waiting_us > mean_us / 2.0 {
         causes.push(Blame::Interval(waiting_us / mean_us));
     }
