@@ -1,5 +1,7 @@
 """What SIGTERM does to a program that has set no handler."""
 
+import os
+import shutil
 import signal
 import sys
 
@@ -124,7 +126,9 @@ def test_a_forked_child_dies_alone(python, queue, fork) -> None:
 
 @ONLY_LINUX
 def test_process_1_exits_with_143(run, queue) -> None:
-    container = ["unshare", "--map-root-user", "--pid", "--fork", "--kill-child"]
+    # The tests' own PATH has only their virtual environment.
+    unshare = shutil.which("unshare", path=os.defpath)
+    container = [unshare, "--map-root-user", "--pid", "--fork", "--kill-child"]
     program = OPEN + HOLD + "import os; print(os.getpid()); os.kill(os.getpid(), 15); time.sleep(600)"
     assert end(run(*container, sys.executable, "-c", program)) == (143, "1\n", "")
     assert committed(queue, 2) == [b"a", b"b"]
