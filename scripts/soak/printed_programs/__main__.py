@@ -53,7 +53,7 @@ class Workload:
 
     def flags(self) -> list[str]:
         flags = f"--rate {RATE} --keys {KEYS} --message-size {MESSAGE_BYTES} --commit-interval 250ms"
-        flags += f" --producers {self.producers} --warmup {WARMUP_SECONDS}s"
+        flags += f" --producers {self.producers} --warmup-seconds {WARMUP_SECONDS}"
         if self.handlers:
             flags += f" --subscription a --subscription-type {self.subscription_type}"
             flags += f" --receivers {self.handlers} --work-time-us {self.work_us}"
