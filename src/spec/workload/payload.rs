@@ -157,8 +157,13 @@ impl Payload {
             self.second = second;
             self.stamp[..10].copy_from_slice(second.to_string().as_bytes());
         }
-        self.stamp[11..].copy_from_slice(&six_digits(micros as u32));
         into.extend_from_slice(&self.stamp);
+        // The microseconds are written in place, since copying them would take longer.
+        let mut rest = micros as u32;
+        for digit in into.iter_mut().rev().take(6) {
+            *digit = b'0' + (rest % 10) as u8;
+            rest /= 10;
+        }
     }
 
     /// Appends a space and a slice of the pool. If `noise` is set, random bytes then overwrite the
@@ -195,24 +200,6 @@ fn fill_with_noise(random: &mut SmallRng, bytes: &mut [u8]) {
         let is_line_break = matches!(*byte, b'\n' | b'\r');
         *byte = if is_line_break { b' ' } else { *byte };
     }
-}
-
-/// Formats a number below a million as six ASCII digits. It is split into pairs of digits first,
-/// which shortens the chain of dependent divisions.
-fn six_digits(value: u32) -> [u8; 6] {
-    let first = value / 10_000;
-    let rest = value % 10_000;
-    let second = rest / 100;
-    let third = rest % 100;
-    let digits = [
-        first / 10,
-        first % 10,
-        second / 10,
-        second % 10,
-        third / 10,
-        third % 10,
-    ];
-    digits.map(|digit| b'0' + digit as u8)
 }
 
 #[cfg(test)]
