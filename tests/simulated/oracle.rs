@@ -9,7 +9,7 @@ fn every_figure_of_a_consumer_that_paused_is_what_the_raw_values_give() {
     for consumers in ["1", "3"] {
         let results = Results::from_bench(&format!(
             "--rate 600 --seconds-to-stream 6 --autocommit-duration-ms 100 --interval-seconds 0.3 --consumer-pause 1.5 \
-             --producers 2 --consumers {consumers}"
+             --producers 2 --group-commit --consumers {consumers}"
         ));
         results.agree_with_the_oracle(&["600"]);
         results.are_of_the_schema();

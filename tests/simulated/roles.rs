@@ -201,7 +201,8 @@ async fn eight_producers_on_one_table_say_what_their_contention_costs() {
         store.spawn("consumer --lake-path crowded --producers 8 --autocommit-duration-ms 50");
     let producers = [0, 1, 2, 3, 4, 5, 6, 7].map(|id| {
         let command = format!(
-            "producer --lake-path crowded --rate 100 --seconds-to-stream 5 --autocommit-duration-ms 50 --producer-id {id} --no-hedging"
+            "producer --lake-path crowded --rate 100 --seconds-to-stream 5 --autocommit-duration-ms 50 --producer-id {id} \
+             --no-hedging --group-commit=false"
         );
         store.spawn(&command)
     });
