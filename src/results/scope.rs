@@ -58,7 +58,7 @@ fn blank_what_never_counts(info: &mut RunInfo) {
     if !info.is_compressed() {
         info.spec.topic.message.payload = Padding::Random;
     }
-    // Producers that are too few to join a group commit as they do without the choice.
+    // If the producers are too few to form a group, the default is the same as `Off`.
     if !info.spec.expects_group_commit()
         && let Some(queue) = info.spec.queue_mut()
     {

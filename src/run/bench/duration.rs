@@ -115,7 +115,7 @@ fn seconds_to_support(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
     let measured = values_to_support(percentile) / deliveries_per_second(rate, spec);
     // Up to one commit interval is excluded at each end of the measured period.
     let after_warmup = measured + 2.0 * spec.batch_interval().as_secs_f64();
-    // The default warm-up is a tenth of the run, and at most 30 s, or the time to join a group.
+    // The default warm-up is a tenth of the run, and at most 30 s. Joining a group may prolong it.
     let joining = spec.time_to_join().unwrap_or_default().as_secs_f64();
     let default_warmup = (after_warmup / 9.0).min(30.0).max(joining);
     let warmup = spec.timing.warmup_seconds.max(default_warmup);

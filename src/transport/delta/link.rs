@@ -25,6 +25,7 @@ pub(super) struct Link {
     stall_threshold: Duration,
     /// The number of outages that earlier calls of [`Health::ended_stalls`] have examined.
     seen_outages: AtomicUsize,
+    /// Whether the role has stored a data file for group commit.
     pub(super) was_in_group: bool,
 }
 
