@@ -26,8 +26,8 @@ pub(crate) use records::{PayloadFormat, Records};
 pub(crate) use rows::{KeyColumn, RowTable, RowsInfo};
 pub(crate) use sampling::{Sampling, records_per_producer};
 pub use share::Share;
+pub(crate) use stamp::UNSTAMPED_PRODUCER;
 pub use stamp::due_us;
-pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
 
 /// The default maximum size of a batch, in bytes of messages. Only a batch of a single message may
 /// be larger.

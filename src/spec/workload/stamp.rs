@@ -14,7 +14,7 @@ pub fn due_us(message: &[u8]) -> Option<i64> {
 
 /// Parses a stamp as s3mq writes it: ten digits, a point, six digits.
 #[inline]
-pub(crate) fn own_stamp_us(message: &[u8]) -> Option<i64> {
+fn own_stamp_us(message: &[u8]) -> Option<i64> {
     let (stamp, rest) = message.split_first_chunk::<17>()?;
     let [a, b, c, d, e, f, g, h, tens, ones, b'.', decimals @ ..] = stamp else {
         return None;

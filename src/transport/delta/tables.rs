@@ -12,7 +12,6 @@ use crate::base::units::Rate;
 use crate::console::advice::{on_same_store, quoted};
 use crate::results::result::FaultCount;
 use crate::spec::RunSpec;
-use crate::spec::workload::own_stamp_us;
 use crate::transport::Transport;
 use s3mq_queue::admin::{Foreign, Lease};
 use s3mq_queue::storage::{Prefix, Store};
@@ -210,7 +209,7 @@ impl Transport for Tables {
 
 /// Fails unless `table` holds only test messages.
 async fn refuse_real_queue(table: &Queue) -> Result<(), Failure> {
-    if table.has_only_test_messages(own_stamp_us).await? {
+    if table.has_only_test_messages().await? {
         return Ok(());
     }
     let url = table.url();

@@ -6,4 +6,3 @@ mod ownership;
 mod reading;
 mod rows;
 mod snippets;
-mod unmarked;

@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 on_every_store!(
     a_bench_ends_before_it_touches_what_others_have_below_its_prefix,
-    tables_of_older_builds_are_emptied,
+    tables_of_older_builds_are_deleted_only_by_clean,
     what_emptying_left_half_done_is_emptied_by_the_next,
     a_marker_does_not_outlive_a_table_of_somebody_else,
     folders_of_a_console_are_no_hindrance,
@@ -130,7 +130,7 @@ async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store:
     snapshot_of_every_store!(said);
 }
 
-async fn tables_of_older_builds_are_emptied(store: &TestStore) {
+async fn tables_of_older_builds_are_deleted_only_by_clean(store: &TestStore) {
     let prefix = fresh_path("older");
     let table_prefix = format!("{prefix}/200");
     let columns = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
@@ -154,6 +154,9 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
         .unwrap();
     producer.close().await.unwrap();
 
+    run(bench(store, &prefix, "200"), 2);
+    let clean = format!("clean --yes --lake-path {table_prefix}");
+    run(s3mq_on(store, &clean), 0);
     run(bench(store, &prefix, "200"), 0);
     assert_eq!(left_by_a_bench(store, &prefix).await, BTreeMap::new());
 }

@@ -189,9 +189,7 @@ impl StartingPoint {
             if is_from_earliest && opened.is_some_and(|table| is_created_by_s3mq(&table.metadata)) {
                 beginning.rewritten = history.first_rewritten(&files).map(RewrittenFile);
             }
-            let order = options
-                .resumed_order
-                .unwrap_or_else(|| Order::for_new(&files));
+            let order = options.resumed_order.unwrap_or(Order::ByTime);
             beginning.first = Position::of_snapshot(version, order);
             beginning.snapshot = Some(SnapshotFiles {
                 files: order.sort(files),

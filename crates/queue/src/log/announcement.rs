@@ -49,7 +49,7 @@ pub(crate) fn table_of_announced(key: &str) -> Option<&str> {
 /// A version that existed before a data file was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct After {
-    /// The first 32 bits of the table's id, or their [`After::fenceable`] form.
+    /// The first 32 bits of the table's id, which 0.2.0 may have inverted.
     pub table: u32,
     pub version: u64,
 }
@@ -60,13 +60,6 @@ impl After {
             table: Uuid::try_parse(table_id).map_or(0, |id| id.as_fields().0),
             version,
         }
-    }
-
-    /// Encodes a table id for a producer whose files must not be committed after its end of stream.
-    /// Older releases don't know that rule. They take the inverted bits for another table's id, and
-    /// so never commit the files.
-    pub(crate) fn fenceable(table: u32) -> u32 {
-        !table
     }
 }
 

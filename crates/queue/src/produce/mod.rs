@@ -28,6 +28,8 @@ pub(crate) mod cadence;
 pub(crate) mod checkpointer;
 pub(crate) mod fence;
 mod first_commit;
+#[cfg(test)]
+mod fixtures;
 pub(crate) mod group_commit;
 mod inflight;
 pub(crate) mod notice;

@@ -47,14 +47,6 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
-    /// Opens the table for appending, and creates it if it doesn't exist.
-    #[cfg(test)]
-    pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
-        let lake = &lake.bound_to_one_table();
-        let opened = options.open_table(lake).await?;
-        Ok(Self::start(lake, options, LogTip::from(&opened), drop))
-    }
-
     /// Starts an epoch on a table that was opened through `lake`. The table must have the columns
     /// of `options`. `on_commit` is called in order for each version with messages of this epoch,
     /// and may be called more than once for a version.
@@ -73,13 +65,8 @@ impl Producer {
         let own_choice = options.membership.as_deref().map(Membership::interval);
         let group = options.group_commit.or(own_choice).map(|interval| {
             let opened = After::new(lake.table_id().unwrap_or_default(), tip.version);
-            let group = GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened)
-                .with_membership(options.membership.clone());
-            if options.may_be_fenced {
-                group.for_leaders_that_heed_fences()
-            } else {
-                group
-            }
+            GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened)
+                .with_membership(options.membership.clone())
         });
         let (sender, committing) = watch::channel(0);
         let recent = RecentEntries::new(options.checkpoint_interval);
@@ -269,26 +256,6 @@ pub(crate) fn check_batch(
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-impl ProducerOptions {
-    /// Opens the table for appending, and creates it if it doesn't exist.
-    pub(crate) async fn open_table(
-        &self,
-        lake: &Lake,
-    ) -> Result<crate::table::open::OpenedTable, CoreError> {
-        use crate::table::create::{NewTable, create_if_absent};
-        use crate::table::ownership::IfForeign;
-
-        let if_foreign = IfForeign::append_if(self.append_to_existing);
-        let Some(schema) = &self.schema else {
-            return crate::table::open_to_append::open_for_bytes(lake, &self.columns, if_foreign)
-                .await;
-        };
-        create_if_absent(lake, NewTable::rows(schema, None).unwrap(), if_foreign).await?;
-        crate::table::open::open(lake).await
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::cursor::{Cursor, SavedCursor};
@@ -14,24 +14,21 @@ use crate::error::CoreError;
 use crate::lease::Record;
 use crate::log::lake::{Creator, Lake};
 use crate::log::subscription_keys::SubscriptionName;
-use crate::table::live_files::Order;
 use crate::table::reading::{Content, Reading};
 
 /// The subscription state that is saved in `cursor.json` and in each member's object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", remote = "Self")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct SubscriptionState {
     pub subscription_type: SubscriptionType,
     /// The id of the table that the positions are in. `None` before the table exists, and in format
     /// 1 of the state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
-    /// The latest commit that was read. No position lies beyond its end. Releases up to 0.1.7 drop
-    /// this field.
+    /// The latest commit that was read. No position lies beyond its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_commit: Option<KnownCommit>,
-    /// The last commit with an acknowledged message, if that is before `last_commit`. Releases up
-    /// to 0.1.8 drop this field.
+    /// The last commit with an acknowledged message, if that is before `last_commit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_acknowledged: Option<KnownCommit>,
     /// Whether the subscription was deleted. The object is marked instead of being removed, since
@@ -39,12 +36,11 @@ pub(super) struct SubscriptionState {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
     /// How often the subscription was moved by a seek, or deleted. The count is part of a dead
-    /// letter's identifier, so that a replayed message can become a dead letter again. Earlier
-    /// releases ignore this field, and drop it when they write.
+    /// letter's identifier, so that a replayed message can become a dead letter again.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
     /// The first version whose own messages the subscription is owed, since it began or was moved.
-    /// Releases before 0.2.0 drop this field.
+    /// A state from before 0.2.0 lacks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_version: Option<u64>,
     /// The key column of a table of typed rows. It is set if the subscription names a key column or
@@ -61,8 +57,7 @@ pub(super) struct SubscriptionState {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_content: bool,
     /// Whether the consumer that last wrote this state skips versions which remove rows. Only the
-    /// count of the backlog depends on this field, so it does no harm that earlier releases drop
-    /// it.
+    /// count of the backlog depends on this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_change_commits: bool,
     pub ended: EndedStreams,
@@ -74,9 +69,8 @@ pub(super) struct SubscriptionState {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
     /// A member's object has the slots that the member owns. `cursor.json` has all slots, or none
-    /// until it is known where the subscription begins.
+    /// until it is known where the subscription begins. Releases up to 0.2.0 used the aliases too.
     #[serde(
-        skip_serializing,
         alias = "slotsOfRows",
         alias = "slotsOfChosenRows",
         alias = "slotsInSnapshotByTime"
@@ -86,47 +80,6 @@ pub(super) struct SubscriptionState {
 
 fn is_zero(count: &u64) -> bool {
     *count == 0
-}
-
-/// Saves `slots` under another name if an earlier release would misuse the state. A release that
-/// doesn't know the name can't parse the state, and so leaves it alone.
-///
-/// - `slotsOfRows` locks out releases without support for typed rows. They would save the state
-///   without `key` and `has_rows` before they refused the table.
-/// - `slotsOfChosenRows` locks out 0.1.4, which would read the table as bytes.
-/// - `slotsInSnapshotByTime` locks out releases up to 0.1.5, which can't order a snapshot by time.
-impl Serialize for SubscriptionState {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        struct Saved<'a> {
-            #[serde(flatten, serialize_with = "SubscriptionState::serialize")]
-            rest: &'a SubscriptionState,
-            #[serde(flatten)]
-            slots: BTreeMap<&'a str, &'a BTreeMap<Slot, SlotRecord>>,
-        }
-
-        let mut marks = self.slots.values().map(|slot| slot.cursor.mark_delete);
-        let name = if marks.any(|mark| mark.snapshot_order() == Some(Order::ByTime)) {
-            "slotsInSnapshotByTime"
-        } else if self.rows_are_chosen {
-            "slotsOfChosenRows"
-        } else if self.has_rows || self.key.is_some() {
-            "slotsOfRows"
-        } else {
-            "slots"
-        };
-        Saved {
-            rest: self,
-            slots: [(name, &self.slots)].into(),
-        }
-        .serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for SubscriptionState {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::deserialize(deserializer)
-    }
 }
 
 /// The saved owner and cursor of one slot.
@@ -341,7 +294,7 @@ impl SubscriptionState {
         if let Some(table) = &state.table {
             lake.found_table(table, Creator::Unknown, state.mark_delete().version)?;
         }
-        state.refuse_other_content(lake, name, &options.consumer.reading)?;
+        state.refuse_other_content(name, &options.consumer.reading)?;
         if state.subscription_type != subscription_type {
             return Err(CoreError::OtherType {
                 name: name.clone(),
@@ -369,23 +322,12 @@ impl SubscriptionState {
     /// doesn't count the rows whose `data` is null.
     fn refuse_other_content(
         &self,
-        lake: &Lake,
         name: &SubscriptionName,
         reading: &Reading,
     ) -> Result<(), CoreError> {
         let differs = match reading.content {
             Content::Rows => reading.rows_are_chosen && !self.has_rows && self.has_chosen_content(),
             Content::Whole => false,
-            Content::Bytes if self.has_rows => {
-                let reason = format!(
-                    "the subscription `{name}` was created to deliver rows; open it for rows"
-                );
-                return Err(CoreError::Unsupported {
-                    action: "read",
-                    place: lake.describe(),
-                    reason,
-                });
-            }
             Content::Bytes | Content::Any => self.rows_are_chosen,
         };
         if !differs {

@@ -46,8 +46,8 @@ impl TimedFile {
 /// ever change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// The producers' batches come after all other files. Releases up to 0.1.5 know only this
-    /// order.
+    /// The producers' batches come after all other files. Only a position that a release up to
+    /// 0.2.0 has saved can have this order.
     BatchesLast,
     /// Our own files are in the order of `BatchesLast`, and the files of other clients are placed
     /// among them by their times.
@@ -62,16 +62,6 @@ impl Order {
             files.sort_by_key(|(ms, _)| *ms);
         }
         files.into_iter().map(|(_, file)| file).collect()
-    }
-
-    /// The order for a new snapshot. If both orders give the same list, this is `BatchesLast`, so
-    /// that earlier releases can continue the snapshot.
-    pub(crate) fn for_new(files: &[TimedFile]) -> Self {
-        if sorting_times(files).is_sorted() {
-            Self::BatchesLast
-        } else {
-            Self::ByTime
-        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! Tables of other writers that have a column `data` among others.
 
-use object_store::ObjectStoreExt;
 use s3mq_queue::StartAt;
 
 use super::*;
@@ -45,14 +44,9 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
         queue.seek(kind, StartAt::Earliest).await.unwrap();
         assert_eq!(receive(store, lake, &by_name_only), ROWS, "{kind}");
 
-        // Earlier releases can't parse a state that has neither of these.
-        let key = format!("{}/_s3mq/subscriptions/{kind}/cursor.json", prefix(lake));
-        let object = store.store.objects().get(&key.into()).await.unwrap();
-        let cursor = object.bytes().await.unwrap();
-        let state = &serde_json::from_slice::<Value>(&cursor).unwrap()["state"];
-        assert!(state.is_object(), "{kind}: {state}");
-        assert_eq!(state.get("slots"), None);
-        assert_eq!(state.get("slotsOfRows"), None);
+        queue.seek(kind, StartAt::Earliest).await.unwrap();
+        let as_bytes = ["--subscription", kind, "--rows=false"];
+        assert_eq!(receive(store, lake, &as_bytes), ROWS, "{kind}");
     }
 
     assert_eq!(

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::peers::{AwaitedPeer, PeerProducers};
 use crate::data::stamps::ProducerStamps;
 use crate::error::CoreError;
-use crate::log::announcement::{After, Announcement, DIRECTORY, directories};
+use crate::log::announcement::{Announcement, DIRECTORY, directories};
 use crate::log::entry::{ProducerEpoch, StoredFile};
 use crate::log::lake::Lake;
 use crate::storage::Created;
@@ -255,7 +255,7 @@ impl FileGatherer {
             stamps_us: [sealed_us, queued_us, encoded_us],
             ..
         } = announced;
-        let is_of_the_table = [self.table, After::fenceable(self.table)].contains(&after.table);
+        let is_of_the_table = [self.table, !self.table].contains(&after.table);
         if !is_of_the_table || size != announced.size || origin.by == self.by {
             return;
         }
@@ -295,6 +295,7 @@ impl FileGatherer {
 mod tests {
     use super::super::tests::{group, origin};
     use super::*;
+    use crate::log::announcement::After;
 
     /// SeaweedFS lists an empty object where the producer was killed while it sent the file.
     #[s3mq_testkit::test]

@@ -230,13 +230,6 @@ impl GroupCommit {
         }
     }
 
-    /// Announces our files under names that the leaders of earlier releases ignore. Those leaders
-    /// would commit a file even after its epoch has ended, which would defeat a fence.
-    pub(crate) fn for_leaders_that_heed_fences(mut self) -> Self {
-        self.tip.table = After::fenceable(self.tip.table);
-        self
-    }
-
     /// Leaves it to `membership` whether the producer takes part.
     pub(crate) fn with_membership(self, membership: Option<Arc<Membership>>) -> Self {
         Self { membership, ..self }

@@ -207,11 +207,8 @@ async fn find_request(lake: Lake) -> Option<StoredRequest> {
     }
     let e_tag = object.meta.e_tag.clone();
     let body = object.bytes().await.ok()?;
-    let pause = match serde_json::from_slice::<Request>(&body) {
-        Ok(request) => Duration::from_millis(request.pause_ms).min(MAX_PAUSE),
-        // Release 0.1.6 writes only an id and no length, so grant the longest pause.
-        Err(_) => MAX_PAUSE,
-    };
+    let request: Request = serde_json::from_slice(&body).ok()?;
+    let pause = Duration::from_millis(request.pause_ms).min(MAX_PAUSE);
     Some(StoredRequest { e_tag, pause })
 }
 

@@ -348,8 +348,6 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
     let error = builder().key("cents").open().await.unwrap_err();
     assert_error(&error, ErrorKind::Invalid, "`customer`");
 
-    // Released builds would save the cursor without its key. They can't open a cursor that has no
-    // `slots`.
     let keys = store.keys_below(&prefix(&queue).into()).await;
     let cursor = keys
         .iter()
@@ -357,7 +355,6 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
         .unwrap();
     let state = &store.get_json(cursor).await["state"];
     assert_eq!(state["key"].as_str(), Some("customer"));
-    assert_eq!(state.get("slots"), None);
 }
 
 #[s3mq_testkit::test]
