@@ -210,7 +210,7 @@ pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> 
         .iter()
         .filter_map(crate::spec::assertion::Assertion::latency_limit)
         .collect();
-    Plan::new(info, records, &[rate], &limits)
+    Plan::new(info, info.spec.table().unwrap(), records, &[rate], &limits)
         .unwrap()
         .rates
         .remove(0)
@@ -231,7 +231,12 @@ pub(crate) fn judged(step: &StepReport, objective: &[&str]) -> Run {
 fn run_of(step: &StepReport, info: &RunInfo) -> Run {
     let mut step = step.clone();
     restore_causes(&mut step);
-    Run::just_measured(info, step)
+    let mut run = Run::just_measured(info, step);
+    // Tests give a step on Kafka the description of the store's run.
+    if !run.measured.has_store() {
+        run.deployment = None;
+    }
+    run
 }
 
 pub(crate) fn sweep_of<'a>(

@@ -1,6 +1,6 @@
 //! What a workload costs on a store, and whether Kafka costs less. There is one way through:
 //!
-//! 1. `workload` has the settings that a cost depends on.
+//! 1. `workload` has the settings that a cost depends on, and `tariff` has the prices.
 //! 2. `traffic` has the workload's requests and bytes. A `plan` calculates them, and a `run` counts
 //!    them. Both end in a [`PricedTraffic`], and share everything from there on.
 //! 3. `bill` turns the traffic into a [`MonthlyCost`], which outputs, gates and rankings all use.
@@ -12,6 +12,7 @@ mod bill;
 mod comparison;
 pub(crate) mod plan;
 mod run;
+mod tariff;
 mod time;
 mod traffic;
 mod workload;
@@ -32,8 +33,9 @@ pub(crate) use run::{
     Expense, add_costs, add_unmeasured_costs, bill_counted_traffic, bill_whole_payload_file,
     expense,
 };
+pub(crate) use tariff::{PriceOrigin, Tariff};
 pub(crate) use time::retention_in_words;
 pub(crate) use traffic::Traffic;
 pub(crate) use traffic::footprint::Stored;
+pub(crate) use workload::Deployment;
 pub(crate) use workload::messages::Messages;
-pub(crate) use workload::{Deployment, PriceOrigin};

@@ -2,7 +2,7 @@
 
 use super::bill::counted::steady_cost;
 use super::bill::doubt::is_uneven;
-use super::{Deployment, MonthlyCost, Traffic};
+use super::{Deployment, Messages, MonthlyCost, Traffic};
 use crate::results::cost::Load;
 use crate::results::cost::bill::{Bill, Loads};
 use crate::results::result::StepReport;
@@ -14,9 +14,10 @@ pub(crate) fn add_costs(
     info: &RunInfo,
     loads_in_thirds: Option<[Loads; 3]>,
 ) {
-    let deployment = Deployment::new(info);
     bill_counted_traffic(step, info);
-    if let Some(thirds) = loads_in_thirds {
+    if let Some(thirds) = loads_in_thirds
+        && let Some(deployment) = Deployment::of_run(info)
+    {
         step.thirds_usd_per_month = Some(thirds.map(|loads| deployment.usd_with(step, loads)));
     }
     add_unmeasured_costs(step, info);
@@ -25,7 +26,7 @@ pub(crate) fn add_costs(
 /// Prices the requests and bytes that a run has counted, for the topic of `info`.
 pub(crate) fn bill_counted_traffic(step: &mut StepReport, info: &RunInfo) {
     step.cost = steady_cost(info, step);
-    step.bill = Deployment::new(info).measured_bill(step);
+    step.bill = Deployment::of_run(info).and_then(|deployment| deployment.measured_bill(step));
 }
 
 /// Bills an older result for its whole payload file, and not only for the records that it has sent.
@@ -35,8 +36,7 @@ pub(crate) fn bill_whole_payload_file(step: &mut StepReport, info: &RunInfo) {
     if !has_file || step.whole_file_factor.is_some() {
         return;
     }
-    let deployment = Deployment::new(info);
-    let factor = deployment.messages.size_factor_in(step).recip();
+    let factor = Messages::new(info).size_factor_in(step).recip();
     // A run that has sent the records evenly keeps its stored bill.
     if (factor - 1.0).abs() > 0.01 {
         step.whole_file_factor = Some(factor);
@@ -50,9 +50,11 @@ pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
     if info.spec.ages() {
         return;
     }
+    let Some(deployment) = Deployment::of_run(info) else {
+        return;
+    };
 
-    let deployment = Deployment::new(info);
-    let lacks_polls = deployment.bill_lacks_polls(step) && step.producer.files > 0;
+    let lacks_polls = deployment.tariff.bill_lacks_polls(step) && step.producer.files > 0;
     if step.polling_usd_per_month.is_none() && lacks_polls {
         step.polling_usd_per_month = Some(deployment.polling_usd(step));
     }
@@ -62,21 +64,12 @@ pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
         || step.producer.store_stalls.count > 0
         || step.latency_shift.is_some()
         || is_uneven(step);
-    if step.fewer_commits.is_none() && (is_disturbed || !deployment.is_on_priced_store) {
+    if step.fewer_commits.is_none() && (is_disturbed || !deployment.tariff.is_on_priced_store) {
         step.fewer_commits = deployment.fewer_commits(step);
     }
 }
 
 impl Deployment {
-    /// Whether the bill lacks the cost of polling. That is so if the measured store notified the
-    /// consumers, but the prices are those of another store, where consumers would have to poll.
-    pub(crate) fn bill_lacks_polls(&self, step: &StepReport) -> bool {
-        let Some(discovery) = &step.consumer.discovery else {
-            return false;
-        };
-        !self.is_billed && discovery.notified > 0
-    }
-
     /// Calculates the monthly bill from a measured run. Returns `None` if the result doesn't break
     /// its requests down by purpose.
     pub(crate) fn measured_bill(&self, step: &StepReport) -> Option<Bill> {
@@ -119,11 +112,6 @@ impl Deployment {
         self.usd_per_month(polls, no_kms_calls)
     }
 
-    /// The requests of a run, with those that retention would add in the long term.
-    pub(crate) fn measured_load(&self, step: &StepReport) -> Load {
-        self.load(&Traffic::measured(step))
-    }
-
     /// The part of a rate's monthly cost that is for KMS; `None` if the store doesn't call KMS.
     pub(crate) fn kms_usd(&self, step: &StepReport) -> Option<f64> {
         let traffic = Traffic::billed(step, self);
@@ -135,7 +123,7 @@ impl Deployment {
 
         let no_requests = Load::default();
         let usd = self.usd_per_month(no_requests, kms_calls);
-        self.kms_per_million.is_some().then_some(usd)
+        self.tariff.kms_per_million.is_some().then_some(usd)
     }
 }
 

@@ -3,10 +3,12 @@
 
 use crate::base::units::Rate;
 use crate::cost::{
-    CostComparison, KafkaCost, KafkaSide, Obstacle, Offer, Price, PricedTraffic, Saving, expense,
+    CostComparison, KafkaCost, KafkaSide, Obstacle, Offer, Price, PricedTraffic, Saving, Stored,
+    Traffic, expense,
 };
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
+use crate::results::cost::Load;
 use crate::results::result::Outcome;
 use crate::results::settings::is_same_workload;
 use crate::spec::setting::Setting;
@@ -88,8 +90,8 @@ fn carry_the_same_topic(store: &Sweep, kafka: &Sweep) -> bool {
 impl Run {
     /// This run as a candidate. Kafka has no price if there is an `obstacle`.
     pub(super) fn offer(&self, id: usize, obstacle: Option<Obstacle>) -> Offer {
-        let price = if self.measured.has_store() {
-            Price::of_store(self.priced_traffic(), expense(&self.measured))
+        let price = if let Some(traffic) = self.priced_traffic() {
+            Price::of_store(traffic, expense(&self.measured))
         } else if let Some(side) = &self.kafka_side
             && obstacle.is_none()
         {
@@ -110,17 +112,31 @@ impl Run {
     pub(super) fn obstacle_of_prices(&self) -> Option<Obstacle> {
         let mut at_rate = self.kafka_runs.iter().filter(|run| run.rate == self.rate());
         let kafka = at_rate.find_map(|run| run.side.clone())?;
-        let store = self.priced_traffic();
+        let store = self.priced_traffic()?;
         CostComparison { store, kafka }.obstacle_of_prices()
     }
 
-    fn priced_traffic(&self) -> PricedTraffic {
-        PricedTraffic::of_run(&self.deployment, &self.measured)
+    /// `None` for a run on Kafka.
+    pub(crate) fn priced_traffic(&self) -> Option<PricedTraffic> {
+        let deployment = self.deployment.as_ref()?;
+        Some(PricedTraffic::of_run(deployment, &self.measured))
+    }
+
+    /// The requests of a run on a store, with those that retention would add in the long term.
+    pub(crate) fn load(&self) -> Option<Load> {
+        let deployment = self.deployment.as_ref()?;
+        Some(deployment.load(&Traffic::measured(&self.measured)))
+    }
+
+    /// What the store would hold in production.
+    pub(crate) fn stored(&self) -> Option<Stored> {
+        Stored::predicted(&self.measured, self.deployment.as_ref()?)
     }
 
     /// The rate for which the run is billed.
     pub(crate) fn billed_rate(&self) -> Rate {
-        self.deployment.billed_rate(self.rate())
+        let average = self.info.spec.topic.average_rate;
+        average.map_or(self.rate(), |average| average.min(self.rate()))
     }
 
     /// What the messages of this run would cost on Kafka; `None` if their size is unknown.
@@ -131,15 +147,12 @@ impl Run {
     /// The cost of a run on a store beside Kafka's. Returns `None` unless Kafka ran too, or the
     /// options ask about it.
     pub(crate) fn cost_comparison(&self) -> Option<CostComparison> {
-        if !self.measured.has_store() {
-            return None;
-        }
+        let store = self.priced_traffic()?;
         let kafka = if self.kafka_runs.is_empty() {
             self.kafka_side.clone().filter(KafkaSide::is_asked_for)?
         } else {
             self.best_kafka_run(self.rate())?.clone()
         };
-        let store = self.priced_traffic();
         Some(CostComparison { store, kafka })
     }
 
@@ -166,10 +179,11 @@ impl Run {
             && self.measured.has_steady_state()
             && self.measured.fewer_commits.is_none()
             && !self.measured.ages();
-        if self.measured.bill.is_none() || !is_steady || !self.passes_apart_from_cost {
-            return Vec::new();
+        let may_save = self.measured.bill.is_some() && is_steady && self.passes_apart_from_cost;
+        match self.priced_traffic() {
+            Some(traffic) if may_save => traffic.savings(self.spare_seconds()),
+            _ => Vec::new(),
         }
-        self.priced_traffic().savings(self.spare_seconds())
     }
 
     /// By how many seconds the commit interval can grow within the objective; `None` if nothing

@@ -7,7 +7,7 @@ use super::costs::KafkaRun;
 use super::currency::shows_dollars;
 use crate::base::units::Rate;
 use crate::cost::{
-    Deployment, KafkaSide, MonthlyCost, add_unmeasured_costs, bill_counted_traffic,
+    Deployment, KafkaSide, MonthlyCost, Tariff, add_unmeasured_costs, bill_counted_traffic,
     bill_whole_payload_file,
 };
 use crate::results::read_error::ReadError;
@@ -40,7 +40,9 @@ pub(crate) struct Run {
     pub(super) passes_apart_from_cost: bool,
 
     pub(crate) cost: MonthlyCost,
-    pub(crate) deployment: Deployment,
+    pub(crate) tariff: Tariff,
+    /// `None` for a run on Kafka.
+    pub(crate) deployment: Option<Deployment>,
 
     // The runs beside this one in a `ResultSet` may change the following fields.
     /// The topic on Kafka; `None` if the size of its messages is unknown.
@@ -82,7 +84,8 @@ impl Run {
             assessment: assess(&objective),
             passes_apart_from_cost: assess(&apart_from_cost).passes(),
             cost: MonthlyCost::of_run(&measured),
-            deployment: Deployment::new(&info),
+            tariff: Tariff::new(&info),
+            deployment: Deployment::of_run(&info),
             kafka_side: KafkaSide::new(&info).counted_in(&measured),
             kafka_runs: Vec::new(),
             shows_dollars: shows_dollars(&info, goals),
@@ -108,10 +111,10 @@ impl Run {
     /// Whether the measured time began before the producers could have joined their group.
     pub(crate) fn was_measured_before_joining(&self) -> bool {
         let spec = &self.info.spec;
-        let Some(time_to_join) = spec.time_to_join() else {
+        let (Some(deployment), Some(time_to_join)) = (&self.deployment, spec.time_to_join()) else {
             return false;
         };
-        let will_join = self.deployment.has_group_commit(self.rate().per_second());
+        let will_join = deployment.has_group_commit(self.rate().per_second());
         will_join && spec.timing.warmup_seconds < time_to_join.as_secs_f64() - 1e-6
     }
 
@@ -132,9 +135,8 @@ impl Run {
 
     /// Whether the latency was measured on another store than the one that has the run's prices.
     pub(crate) fn is_measured_elsewhere(&self) -> bool {
-        let deployment = &self.deployment;
-        self.measured.has_store()
-            && (!deployment.is_on_priced_store || deployment.is_on_test_server)
+        let tariff = &self.tariff;
+        self.measured.has_store() && (!tariff.is_on_priced_store || tariff.is_on_test_server)
     }
 
     /// The stored outcome, which is finer than the verdict but knows no doubt.

@@ -216,12 +216,12 @@ impl Sweep {
     /// expensive.
     pub(crate) fn relies_on_a_bill_without_polls(&self) -> bool {
         if let Some(run) = self.highest_passed()
-            && run.deployment.bill_lacks_polls(&run.measured)
+            && run.tariff.bill_lacks_polls(&run.measured)
         {
             return true;
         }
         self.first_failed().is_some_and(|run| {
-            run.assessment.is_too_expensive() && run.deployment.bill_lacks_polls(&run.measured)
+            run.assessment.is_too_expensive() && run.tariff.bill_lacks_polls(&run.measured)
         })
     }
 

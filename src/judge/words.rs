@@ -12,7 +12,7 @@ impl Run {
     pub(crate) fn other_region(&self) -> Option<&str> {
         let basis = &self.info.price_basis;
         let has_own_prices = basis.priced_store == Some(self.info.environment.store_traits.kind);
-        if has_own_prices && !self.deployment.is_billed {
+        if has_own_prices && !self.tariff.is_billed {
             return basis.region.as_deref();
         }
         None
@@ -47,7 +47,7 @@ impl Run {
 
     /// The name of the store that has the run's prices.
     pub(crate) fn priced_store(&self) -> &str {
-        match self.deployment.priced_store {
+        match self.tariff.priced_store {
             Some(store) => store.name(None),
             None if self.is_measured_elsewhere() => self.price_list(),
             None => self.name(),
@@ -100,7 +100,7 @@ impl Run {
     /// Returns a suffix such as `, at 100/s on average` for a note on storage or cost. It is empty
     /// unless the note's figures were calculated for the average rate.
     pub(crate) fn on_average(&self) -> String {
-        match self.deployment.average_rate {
+        match self.info.spec.topic.average_rate {
             Some(average) if average < self.rate() => {
                 format!(", at {}/s on average", average.grouped())
             }

@@ -70,7 +70,8 @@ impl PricedTraffic {
 impl Deployment {
     /// What a month of storing and transferring the checkpoints costs.
     fn checkpoints_usd(&self, traffic: &Traffic) -> f64 {
-        let storage_usd = self.checkpoints(traffic).bytes / GIGABYTE * self.prices.storage_gb_month;
+        let storage_usd =
+            self.checkpoints(traffic).bytes / GIGABYTE * self.tariff.prices.storage_gb_month;
         // The only bytes that are counted for retention are those of checkpoints.
         let retention = self.retention_load(traffic);
         let transfers = Load {

@@ -62,15 +62,14 @@ fn times_per_second(interval: Duration) -> f64 {
 /// Calculates the steady-state cost of a measured step. For Kafka, the cost is just the broker
 /// price that the user gave.
 pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
-    if !step.has_store() {
+    let Some(deployment) = Deployment::of_run(info) else {
         return Cost {
             machines_usd_per_month: info.pricing.broker_usd_per_month.unwrap_or(0.0),
             ..Cost::default()
         };
-    }
+    };
 
     let prices = &info.pricing.prices;
-    let deployment = Deployment::new(info);
     let traffic = Traffic::billed(step, &deployment);
     let mut cost = traffic.cost(
         prices,

@@ -163,15 +163,16 @@ impl Deployment {
             finding_commits: self.usd_per_month(loads.finding_commits, kms_calls.finding_commits),
             subscriptions: self.usd_per_month(loads.subscriptions, kms_calls.subscriptions),
             retention: 0.0,
-            storage: stored.bytes / GIGABYTE * self.prices.storage_gb_month,
-            machines: self.machines_usd(),
+            storage: stored.bytes / GIGABYTE * self.tariff.prices.storage_gb_month,
+            machines: self.tariff.machines_usd(),
         }
     }
 
     /// The cost of a month of `requests`, and of a call to KMS for each PUT and GET in `kms_calls`.
     pub(super) fn usd_per_month(&self, requests: Load, kms_calls: Load) -> f64 {
-        let kms_usd = (kms_calls.puts + kms_calls.gets) * self.kms_per_million.unwrap_or(0.0) / 1e6;
-        (self.prices.usd_per_second(requests) + kms_usd) * MONTH_SECONDS
+        let kms_usd =
+            (kms_calls.puts + kms_calls.gets) * self.tariff.kms_per_million.unwrap_or(0.0) / 1e6;
+        (self.tariff.prices.usd_per_second(requests) + kms_usd) * MONTH_SECONDS
     }
 
     /// The requests a second of all subscriptions while nothing is sent. They have no
@@ -398,8 +399,7 @@ mod tests {
 
     /// The bill of 1,500 messages a second, of 400 bytes each.
     fn bill(flags: &str) -> Bill {
-        let deployment =
-            Deployment::new(&info_of(&format!("--autocommit-duration-ms 500 {flags}")));
+        let deployment = Deployment::of_flags(&format!("--autocommit-duration-ms 500 {flags}"));
         let sample = Traffic {
             messages: 1.0,
             files: Stored {
@@ -455,7 +455,7 @@ mod tests {
 
     #[test]
     fn each_checkpoint_has_the_statistics_of_rows() {
-        let bytes = Deployment::new(&info_of("--retention 1d --checkpoint-interval 1000"));
+        let bytes = Deployment::of_flags("--retention 1d --checkpoint-interval 1000");
         let rows = Deployment {
             rows: Some(rows_of("id", KeyColumn::Omitted)),
             ..bytes.clone()

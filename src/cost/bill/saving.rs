@@ -152,7 +152,7 @@ impl Deployment {
         }
         // Express charges more for bytes, so messages that compress too well would flatter it.
         let is_on_s3_standard =
-            self.is_on_priced_store && self.priced_store == Some(StoreKind::Aws);
+            self.tariff.is_on_priced_store && self.tariff.priced_store == Some(StoreKind::Aws);
         if is_on_s3_standard && self.messages.obstacle().is_none() {
             changes.push(Change::Express);
         }
@@ -200,10 +200,10 @@ impl Deployment {
             // Compression changes only the traffic.
             Change::Compression => {}
             Change::Express => {
-                changed.prices = Prices::named("s3-express").ok().flatten()?;
-                changed.priced_store = Some(StoreKind::Express);
+                changed.tariff.prices = Prices::named("s3-express").ok().flatten()?;
+                changed.tariff.priced_store = Some(StoreKind::Express);
                 // KMS costs are negligible, since S3 Express always uses a bucket key.
-                changed.kms_per_million = None;
+                changed.tariff.kms_per_million = None;
             }
         }
         Some(changed)
@@ -312,8 +312,7 @@ mod tests {
             ("--producers 3 --arrival burst", "1500", false),
             ("--producers 3 --tables 3", "1500", false),
         ] {
-            let deployment =
-                Deployment::new(&info_of(&format!("--autocommit-duration-ms 500 {flags}")));
+            let deployment = Deployment::of_flags(&format!("--autocommit-duration-ms 500 {flags}"));
             let mut changes = deployment.changes(rate.parse().unwrap(), None);
             assert_eq!(
                 changes.any(|change| change == Change::GroupCommit),

@@ -72,14 +72,18 @@ impl CostComparison {
         if deployment.client.ages() {
             return Some(Obstacle::AgingClient);
         }
-        let on_test_server = deployment.is_on_test_server.then_some(Obstacle::TestServer);
+        let on_test_server = deployment
+            .tariff
+            .is_on_test_server
+            .then_some(Obstacle::TestServer);
         self.obstacle_of_prices().or(on_test_server)
     }
 
     /// Why the two amounts aren't for the same real topic in the same place.
     pub(crate) fn obstacle_of_prices(&self) -> Option<Obstacle> {
         let deployment = &self.store.deployment;
-        if deployment.price_origin() == PriceOrigin::OutsideAws && !self.kafka.is_described() {
+        if deployment.tariff.price_origin() == PriceOrigin::OutsideAws && !self.kafka.is_described()
+        {
             return Some(Obstacle::OutsideAws);
         }
         if let Some(obstacle) = deployment.messages.obstacle() {
@@ -143,7 +147,7 @@ impl CostComparison {
     /// The share of the store's machines at which the topic costs as much as on the cheapest cluster.
     /// Returns `None` if the bill has no machines, or if no share of them changes the cheaper side.
     pub(crate) fn break_even_share(&self) -> Option<f64> {
-        let machines_usd = self.store.deployment.machines_usd();
+        let machines_usd = self.store.deployment.tariff.machines_usd();
         let other_usd = self.store.cost.likely().highest - machines_usd;
         let left_usd = self.kafka_cost().range().lowest - other_usd;
         let is_between = 0.0 < left_usd && left_usd < machines_usd - CENT;

@@ -135,8 +135,8 @@ impl Price {
             } => {
                 let mut range = range_on_store(traffic, bills);
                 if *shares_machines {
-                    range.lowest -= traffic.deployment.machines_usd();
-                    range.highest -= traffic.deployment.machines_usd();
+                    range.lowest -= traffic.deployment.tariff.machines_usd();
+                    range.highest -= traffic.deployment.tariff.machines_usd();
                 }
                 range
             }
@@ -165,7 +165,7 @@ fn range_on_store(traffic: &PricedTraffic, bills: Bills) -> BillRange {
         Bills::Possible => traffic.cost.possible(),
     };
     if traffic.source == TrafficSource::Counted {
-        let counted_usd = traffic.cost.low_usd - traffic.deployment.machines_usd();
+        let counted_usd = traffic.cost.low_usd - traffic.deployment.tariff.machines_usd();
         range.lowest -= COUNTING_ERROR * counted_usd;
         range.highest += COUNTING_ERROR * counted_usd;
     }

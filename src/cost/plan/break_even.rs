@@ -9,9 +9,7 @@ use super::Planner;
 use crate::base::amounts::significant;
 use crate::base::units::Rate;
 use crate::cost::{ClusterName, ClusterSetup, CostComparison};
-use crate::spec::info::RunInfo;
 use crate::spec::prices::KafkaRules;
-use crate::spec::workload::Records;
 
 /// The search begins and ends at these throughputs, before compression.
 const MIN_BYTES_PER_SECOND: f64 = 100.0;
@@ -40,10 +38,9 @@ pub(crate) struct Crossing {
 }
 
 impl BreakEven {
-    /// Searches for a workload's break-even. `records` are the user's own messages, if any. Returns
-    /// `None` if the user gave Kafka's price, or if the data file of some rate can't be encoded.
-    pub(super) fn find(info: &RunInfo, records: Option<&Records>) -> Option<Self> {
-        let planner = Planner::for_many_rates(info, records);
+    /// Searches for a workload's break-even. Returns `None` if the user gave Kafka's price, or if
+    /// the data file of some rate can't be encoded.
+    pub(super) fn find(planner: &Planner) -> Option<Self> {
         let kafka = &planner.kafka;
         if kafka.given_usd.is_some() {
             return None;

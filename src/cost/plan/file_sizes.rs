@@ -11,24 +11,22 @@ use std::collections::HashMap;
 use super::PlanError;
 use crate::base::units::Rate;
 use crate::cost::Deployment;
+use crate::spec::TableSpec;
 use crate::spec::info::RunInfo;
+use crate::spec::options::FormatArgs;
 use crate::spec::workload::compression::SAMPLE_START_US;
 use crate::spec::workload::{MessageKeys, Payload, Records, Sampling, footer_bytes};
 use s3mq_queue::measure::Batch;
 
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;
-/// In a long sweep, files share a sample if they differ by less than this factor.
-const BUCKET_RATIO: f64 = 1.01;
-/// A plan with up to this many rates shares no samples, because nearly equal rates can compress
-/// very differently.
-const MAX_EXACT_RATES: usize = 100;
 /// The most data files that are encoded to find the mean size for a payload file.
 const MAX_SAMPLED_FILES: u32 = 199;
 
 /// Estimates the sizes of a workload's data files, and caches the encoded samples.
 pub(super) struct FileSizes<'a> {
     info: &'a RunInfo,
+    table: &'a TableSpec,
     records: Option<&'a Records>,
     /// Files share a sample if their rates and their message counts each differ by less than this
     /// factor. `None` if no files do.
@@ -62,18 +60,15 @@ struct Sample {
 
 impl<'a> FileSizes<'a> {
     /// Creates an empty cache. `records` are the messages of the user's payload file, if any.
-    pub(super) fn new(info: &'a RunInfo, records: Option<&'a Records>, rate_count: usize) -> Self {
-        let is_long_sweep = rate_count > MAX_EXACT_RATES;
-        Self::with_buckets(info, records, is_long_sweep.then_some(BUCKET_RATIO))
-    }
-
-    pub(super) fn with_buckets(
+    pub(super) fn new(
         info: &'a RunInfo,
+        table: &'a TableSpec,
         records: Option<&'a Records>,
         bucket_ratio: Option<f64>,
     ) -> Self {
         Self {
             info,
+            table,
             records,
             bucket_ratio,
             samples: RefCell::default(),
@@ -107,7 +102,7 @@ impl<'a> FileSizes<'a> {
     fn generated_bytes(&self, rate: Rate, messages: u64) -> Result<u64, PlanError> {
         let info = self.info;
         let mut payload = info.spec.topic.message.generator(info.spec.topic.seed);
-        let mut file = SampleFile::new(info, None, rate, messages as usize);
+        let mut file = SampleFile::new(info, self.table, None, rate, messages as usize);
         for _ in 0..messages {
             file.push_generated(&mut payload);
         }
@@ -128,7 +123,8 @@ impl<'a> FileSizes<'a> {
             max_batches: MAX_SAMPLED_FILES,
         };
         sampling.mean_batch_bytes(records, |numbers| {
-            let mut file = SampleFile::new(self.info, Some(records), rate, numbers.len());
+            let mut file =
+                SampleFile::new(self.info, self.table, Some(records), rate, numbers.len());
             for &number in numbers {
                 file.push_record(records.message_at(number), number)?;
             }
@@ -143,13 +139,20 @@ struct SampleFile<'a> {
     rate: Rate,
     keys: Option<MessageKeys>,
     batch: Batch,
+    format: FormatArgs,
     has_group_commit: bool,
     /// The time of the last hand-over, in units of [`HAND_OVER_US`].
     last_hand_over: i64,
 }
 
 impl<'a> SampleFile<'a> {
-    fn new(info: &'a RunInfo, records: Option<&Records>, rate: Rate, capacity: usize) -> Self {
+    fn new(
+        info: &'a RunInfo,
+        table: &TableSpec,
+        records: Option<&Records>,
+        rate: Rate,
+        capacity: usize,
+    ) -> Self {
         let batch = match info.spec.rows() {
             Some(rows) => rows.table.batch(),
             None => Batch::with_capacity(capacity, 0),
@@ -159,7 +162,8 @@ impl<'a> SampleFile<'a> {
             rate,
             keys: info.spec.keys(records),
             batch,
-            has_group_commit: Deployment::new(info).has_group_commit(rate.per_second()),
+            format: table.format_args(&info.spec.topic),
+            has_group_commit: Deployment::new(info, table).has_group_commit(rate.per_second()),
             last_hand_over: 0,
         }
     }
@@ -208,8 +212,7 @@ impl<'a> SampleFile<'a> {
     }
 
     fn bytes(self) -> Result<u64, PlanError> {
-        let spec = &self.info.spec;
-        let format = spec.stored_table().format_args(&spec.topic).data_format();
+        let format = self.format.data_format();
         self.batch.file_bytes(format).map_err(PlanError::Encoding)
     }
 }
@@ -217,13 +220,15 @@ impl<'a> SampleFile<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cost::plan::BUCKET_RATIO;
     use crate::spec::tests::info_of;
 
     #[test]
-    fn close_rates_share_a_sample_only_in_a_long_sweep() {
+    fn close_rates_may_share_a_sample() {
         let info = info_of("");
-        let shared = FileSizes::new(&info, None, MAX_EXACT_RATES + 1);
-        let unshared = FileSizes::new(&info, None, MAX_EXACT_RATES);
+        let table = info.spec.table().unwrap();
+        let shared = FileSizes::new(&info, table, None, Some(BUCKET_RATIO));
+        let unshared = FileSizes::new(&info, table, None, None);
         for messages in 1000..1100 {
             let rate = messages.to_string().parse().unwrap();
             let messages = f64::from(messages);

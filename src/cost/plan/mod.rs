@@ -21,6 +21,7 @@ use super::{
 use crate::base::units::{Rate, Seconds};
 use crate::results::cost::Load;
 use crate::results::cost::bill::Bill;
+use crate::spec::TableSpec;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
 use crate::spec::prices::Prices;
@@ -32,6 +33,7 @@ use crate::spec::workload::Records;
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) info: RunInfo,
+    table: TableSpec,
     pub(crate) variant: Variant,
     /// The plans of the rates, lowest rate first.
     pub(crate) rates: Vec<RatePlan>,
@@ -120,6 +122,14 @@ impl Replay {
     }
 }
 
+/// In a long sweep, data files share a sample if they differ by less than this factor.
+const BUCKET_RATIO: f64 = 1.01;
+/// A plan with up to this many rates shares no samples, because nearly equal rates can compress
+/// very differently.
+const MAX_EXACT_RATES: usize = 100;
+/// A search or a chart encodes a data file whenever the rate has doubled, and scales it in between.
+const COARSE_BUCKET_RATIO: f64 = 2.0;
+
 /// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying
 /// the tables.
 const OVERHEAD_SECONDS: f64 = 1.0;
@@ -171,15 +181,17 @@ impl Plan {
     /// If the plan depends on the store, or no data file can be encoded.
     pub(crate) fn new(
         info: &RunInfo,
+        table: &TableSpec,
         records: Option<&Records>,
         rates: &[Rate],
         limits: &[LatencyLimit],
     ) -> Result<Self, PlanError> {
-        if info.spec.commit_ms().is_none() {
+        if table.commit_interval == CommitInterval::Auto {
             return Err(PlanError::AutoInterval);
         }
 
-        let planner = Planner::new(info, FileSizes::new(info, records, rates.len()));
+        let bucket_ratio = (rates.len() > MAX_EXACT_RATES).then_some(BUCKET_RATIO);
+        let planner = Planner::new(info, table, records, bucket_ratio);
         // The answer quotes the highest rate. That rate is planned first, so that its file is
         // encoded and not scaled from the file of another rate.
         let mut rate_plans = Vec::with_capacity(rates.len());
@@ -188,20 +200,20 @@ impl Plan {
         }
         rate_plans.reverse();
 
+        let searcher = Planner::new(info, table, records, Some(COARSE_BUCKET_RATIO));
         Ok(Self {
             info: info.clone(),
+            table: table.clone(),
             variant: info.origin.variant.without(Setting::Transport),
             rates: rate_plans,
-            break_even: BreakEven::find(info, records),
+            break_even: BreakEven::find(&searcher),
         })
     }
 
     /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) fn preload_usd(&self) -> f64 {
-        let spec = &self.info.spec;
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
-        let versions = spec.table().map_or(0, |table| table.preload_versions);
-        let puts = 2 * versions * u64::from(spec.topic.tables);
+        let puts = 2 * self.table.preload_versions * u64::from(self.info.spec.topic.tables);
         puts as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 
@@ -211,7 +223,7 @@ impl Plan {
         records: Option<&Records>,
         rates: &[Rate],
     ) -> Result<Vec<CostComparison>, PlanError> {
-        let planner = Planner::for_many_rates(&self.info, records);
+        let planner = Planner::new(&self.info, &self.table, records, Some(COARSE_BUCKET_RATIO));
         rates.iter().map(|&rate| planner.costs(rate)).collect()
     }
 }
@@ -227,6 +239,7 @@ impl RatePlan {
 /// What all rates of a plan share.
 struct Planner<'a> {
     info: &'a RunInfo,
+    commit_interval: CommitInterval,
     file_sizes: FileSizes<'a>,
     deployment: Deployment,
     kafka: KafkaSide,
@@ -248,18 +261,19 @@ impl<T> Estimate<T> {
 }
 
 impl<'a> Planner<'a> {
-    fn new(info: &'a RunInfo, file_sizes: FileSizes<'a>) -> Self {
+    fn new(
+        info: &'a RunInfo,
+        table: &'a TableSpec,
+        records: Option<&'a Records>,
+        bucket_ratio: Option<f64>,
+    ) -> Self {
         Self {
             info,
-            file_sizes,
-            deployment: Deployment::new(info),
+            commit_interval: table.commit_interval,
+            file_sizes: FileSizes::new(info, table, records, bucket_ratio),
+            deployment: Deployment::new(info, table),
             kafka: KafkaSide::new(info),
         }
-    }
-
-    /// A planner that encodes a data file whenever the rate has doubled, and scales it in between.
-    fn for_many_rates(info: &'a RunInfo, records: Option<&'a Records>) -> Self {
-        Self::new(info, FileSizes::with_buckets(info, records, Some(2.0)))
     }
 
     /// The costs of both sides at an average `rate`.
@@ -315,7 +329,7 @@ impl<'a> Planner<'a> {
             kafka: self.kafka.cost_on(&self.kafka.cluster, billed_rate),
             kafka_tuned: costs.kafka_cost().on(ClusterName::Tuned).cloned(),
             costs,
-            autocommit_duration_ms: info.spec.stored_table().commit_interval,
+            autocommit_duration_ms: self.commit_interval,
             group_commit: deployment.has_group_commit(rate.per_second()),
             variant: info.origin.variant.to_text(),
         })

@@ -16,8 +16,9 @@ const MANY_PASSES: u64 = 100;
 /// `path`. Both sizes are sampled, so compression counts, and the sampling's own error cancels out.
 pub(crate) fn whole_file_factor(info: &RunInfo, step: &StepReport, path: &Path) -> Option<f64> {
     let file = info.spec.topic.payload_file.as_ref()?;
+    let table = info.spec.table()?;
     let producer = &step.producer;
-    if !step.has_store() || producer.files == 0 {
+    if producer.files == 0 {
         return None;
     }
     let passes = producer.committed / file.records as u64;
@@ -27,9 +28,9 @@ pub(crate) fn whole_file_factor(info: &RunInfo, step: &StepReport, path: &Path) 
     }
 
     let messages = (producer.committed / producer.files) as f64;
-    let messages = messages.clamp(1.0, Deployment::new(info).messages_per_full_file);
+    let messages = messages.clamp(1.0, Deployment::new(info, table).messages_per_full_file);
     let file_bytes = |records: &Records| {
-        let sizes = FileSizes::new(info, Some(records), 1);
+        let sizes = FileSizes::new(info, table, Some(records), None);
         sizes.bytes(step.rate, messages).ok()
     };
     // The producers have just read this file, so it fails only if the file has changed since.

@@ -163,7 +163,6 @@ impl Deployment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::tests::info_of;
 
     #[test]
     fn producers_with_full_batches_may_lose_commits() {
@@ -173,9 +172,9 @@ mod tests {
             ("--producers 3", "50000", 6.0),
             ("", "50000", 0.0),
         ] {
-            let deployment = Deployment::new(&info_of(&format!(
+            let deployment = Deployment::of_flags(&format!(
                 "--message-size 1000 --autocommit-duration-ms 500 {flags}"
-            )));
+            ));
             let least = deployment.least_traffic_at(rate.parse().unwrap(), &Traffic::default());
             assert_eq!(deployment.lost_commits(&least), lost, "{rate}/s {flags}");
         }

@@ -9,18 +9,16 @@ use s3mq_queue::SubscriptionType;
 
 use self::messages::Messages;
 use crate::base::units::{Rate, Seconds};
-use crate::cost::time::HOURS_A_MONTH;
+use crate::cost::Tariff;
 use crate::results::cost::Load;
 use crate::results::result::StepReport;
-use crate::spec::GroupCommit;
 use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::options::{CommitInterval, PollPolicy, Subscribed};
-use crate::spec::prices::{PRICED_REGION, Prices};
-use crate::spec::store::StoreKind;
 use crate::spec::workload::{
     Arrival, KeyProfile, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo,
 };
+use crate::spec::{GroupCommit, TableSpec};
 
 /// The mean number of messages per commit interval at which a producer counts as steadily busy.
 /// With Poisson arrivals, less than 1 % of its intervals are then empty.
@@ -31,15 +29,6 @@ const STEADY_MESSAGES: f64 = 5.0;
 pub(crate) struct Subscription {
     pub(crate) settings: Subscribed,
     consumers_per_table: u16,
-}
-
-/// Where the store stands, as far as its prices tell.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum PriceOrigin {
-    Aws,
-    OutsideAws,
-    /// A price file doesn't say where its store is.
-    File,
 }
 
 /// The inputs of the cost model: the producers, consumers and tables, their options, and the
@@ -76,26 +65,20 @@ pub(crate) struct Deployment {
     /// The time between two rounds of `s3mq maintain`; `None` if the producers run the rounds.
     pub(crate) round_interval: Option<Seconds>,
     pub(crate) average_rate: Option<Rate>,
-    pub(crate) prices: Prices,
-    /// The store that charges `prices`; `None` if they are the user's own.
-    pub(crate) priced_store: Option<StoreKind>,
-    pub(crate) kms_per_million: Option<f64>,
-    /// Whether the store is the priced store or its model, in whichever region.
-    pub(crate) is_on_priced_store: bool,
-    /// Whether the store itself charges the prices. Always true for the user's own prices.
-    pub(crate) is_billed: bool,
-    /// Whether the run was on the embedded store, without the model of a real one.
-    pub(crate) is_on_test_server: bool,
+    pub(crate) tariff: Tariff,
     /// The size of the data files with zstd, as a fraction of their current size; `None` if it is
     /// unknown, or if the files are already compressed.
     pub(crate) zstd_share: Option<f64>,
 }
 
 impl Deployment {
-    pub(crate) fn new(info: &RunInfo) -> Self {
+    /// The deployment of a run; `None` for a run on Kafka.
+    pub(crate) fn of_run(info: &RunInfo) -> Option<Self> {
+        Some(Self::new(info, info.spec.table()?))
+    }
+
+    pub(crate) fn new(info: &RunInfo, table: &TableSpec) -> Self {
         let spec = &info.spec;
-        // Of a run on Kafka, only the topic and the prices are read.
-        let table = spec.stored_table();
         let messages_that_fit = (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor();
         let subscribed = spec.subscribed().pop();
         let subscription = subscribed.map(|subscribed| Subscription {
@@ -129,13 +112,7 @@ impl Deployment {
             retention: spec.topic.features.retention,
             round_interval: None,
             average_rate: info.spec.topic.average_rate,
-            prices: info.pricing.prices.clone(),
-            priced_store: info.price_basis.priced_store,
-            kms_per_million: info.price_basis.kms_per_million,
-            is_on_priced_store: is_on_priced_store(info),
-            is_billed: is_billed(info),
-            is_on_test_server: info.environment.store_traits.kind == StoreKind::Embedded
-                && modelled_store(info).is_none(),
+            tariff: Tariff::new(info),
             zstd_share: if messages.is_compressed() {
                 None
             } else {
@@ -157,20 +134,6 @@ impl Deployment {
 
     pub(crate) fn shares_tables(&self) -> bool {
         self.producers > self.tables
-    }
-
-    /// What the store's own machines cost in a month, whatever else they serve.
-    pub(crate) fn machines_usd(&self) -> f64 {
-        self.prices.machines_hour * HOURS_A_MONTH
-    }
-
-    pub(crate) fn price_origin(&self) -> PriceOrigin {
-        match self.priced_store {
-            Some(store) if store.is_aws() => PriceOrigin::Aws,
-            Some(_) => PriceOrigin::OutsideAws,
-            None if self.prices.are_own_machines => PriceOrigin::OutsideAws,
-            None => PriceOrigin::File,
-        }
     }
 
     /// Returns a copy in which a commit interval of `auto` is replaced by the mean interval that
@@ -285,35 +248,20 @@ fn producer_shares(partition_keys: Option<&KeyProfile>, producers: u16) -> Vec<f
     }
 }
 
-/// The real store whose times the run's model has.
-fn modelled_store(info: &RunInfo) -> Option<StoreKind> {
-    StoreKind::of_model(&info.environment.store_model.as_ref()?.name)
-}
-
-fn is_on_priced_store(info: &RunInfo) -> bool {
-    let measured = modelled_store(info).unwrap_or(info.environment.store_traits.kind);
-    info.price_basis
-        .priced_store
-        .is_none_or(|priced| priced == measured)
-}
-
-fn is_billed(info: &RunInfo) -> bool {
-    let Some(priced) = info.price_basis.priced_store else {
-        return true;
-    };
-    let is_in_other_region =
-        priced.is_aws() && info.price_basis.region.as_deref() != Some(PRICED_REGION);
-    priced == info.environment.store_traits.kind && !is_in_other_region
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::spec::tests::info_of;
 
+    impl Deployment {
+        pub(crate) fn of_flags(flags: &str) -> Self {
+            Self::of_run(&info_of(flags)).unwrap()
+        }
+    }
+
     impl Default for Deployment {
         fn default() -> Self {
-            Self::new(&info_of(""))
+            Self::of_flags("")
         }
     }
 }

@@ -54,7 +54,7 @@ impl Deployment {
     /// The commits a second that one table takes on the priced store, as measured on the models of
     /// S3. Other stores are assumed to be like S3 Standard.
     pub(crate) fn max_table_commits(&self, per_second: f64) -> f64 {
-        let is_express = self.priced_store == Some(StoreKind::Express);
+        let is_express = self.tariff.priced_store == Some(StoreKind::Express);
         let commits = if is_express { 85.0 } else { 21.0 };
         // A group commit lists the files of the others first.
         if self.has_group_commit(per_second) {
@@ -216,7 +216,7 @@ mod tests {
     use crate::spec::workload::KeyColumn;
 
     fn files_per_second(flags: &str, rate: &str) -> f64 {
-        let deployment = Deployment::new(&info_of(flags));
+        let deployment = Deployment::of_flags(flags);
         deployment.writes_per_second(rate.parse().unwrap()).files
     }
 
@@ -238,7 +238,7 @@ mod tests {
         let flags =
             "--producers 3 --group-commit=false --autocommit-duration-ms 500 --arrival poisson";
         for (shared_by, expected) in [("", 3.888), ("--keys 100000 --partition-by key", 3.166)] {
-            let deployment = Deployment::new(&info_of(&format!("{flags} {shared_by}")));
+            let deployment = Deployment::of_flags(&format!("{flags} {shared_by}"));
             let files = deployment.writes_per_second("4.5".parse().unwrap()).files;
             assert!((files - expected).abs() < 0.005, "{files}");
         }
@@ -257,7 +257,7 @@ mod tests {
             info.spec.topic.features.rows = Some(rows_of("id", KeyColumn::Omitted));
             let rows = Deployment {
                 records: Some(5_000),
-                ..Deployment::new(&info)
+                ..Deployment::of_run(&info).unwrap()
             };
 
             let warning = rows.repeated_records(rate.parse().unwrap());
@@ -301,7 +301,7 @@ mod tests {
             let info = info_of(&format!("--message-size 1000 --payload random {flags}"));
             let deployment = Deployment {
                 records: Some(records),
-                ..Deployment::new(&info)
+                ..Deployment::of_run(&info).unwrap()
             };
 
             let warning = deployment.repeated_records(rate.parse().unwrap());
@@ -328,7 +328,7 @@ mod tests {
             ("1500", "--autocommit-duration-ms auto", [1.0, 1.0]),
             ("20", "--autocommit-duration-ms auto", [0.2, 0.2]),
         ] {
-            let deployment = Deployment::new(&info_of(flags)).paced_like(&step);
+            let deployment = Deployment::of_flags(flags).paced_like(&step);
 
             let lower = deployment.writes_per_second(average.parse().unwrap());
             let ran = deployment.writes_per_second(step.rate);

@@ -91,8 +91,8 @@ impl<'a> Focus<'a> {
             if run.outcome() != Outcome::Sustained || run.measured.bill.is_none() {
                 continue;
             }
-            let priced = PricedTraffic::of_run(&run.deployment, &run.measured);
-            let Some(costly) = priced.costly_checkpoints() else {
+            let priced = run.priced_traffic();
+            let Some(costly) = priced.and_then(|priced| priced.costly_checkpoints()) else {
                 continue;
             };
             let subject = self.subject(run);

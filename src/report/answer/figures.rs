@@ -7,7 +7,7 @@ use super::money::basis::{storage_in_words, storage_of_run};
 use super::money::clusters;
 use crate::base::amounts::{dollars, latency};
 use crate::base::units::grouped;
-use crate::cost::{KafkaCost, Stored, Traffic, counted_requests_usd, minimum_usd};
+use crate::cost::{Deployment, KafkaCost, Stored, Traffic, counted_requests_usd, minimum_usd};
 use crate::judge::catch_up::CatchUp;
 use crate::judge::run::Run;
 use crate::report::answer::marks::{interval, marked_latency, marked_requests};
@@ -50,16 +50,13 @@ impl KeyFigure {
             figures.push(Self::messages_received(&run.measured));
             return figures;
         }
-        if !run.measured.has_store() {
+        let Some(deployment) = &run.deployment else {
             figures.extend(Self::kafka_cost(run));
             return figures;
-        }
+        };
 
-        figures.push(Self::requests(run));
-        if let Some(stored) = Stored::predicted(&run.measured, &run.deployment) {
-            figures.push(Self::stored(stored, run));
-        }
-
+        figures.extend(Self::requests(run));
+        figures.extend(Self::stored(run, deployment));
         figures.extend(Self::costs_beside_kafka(run));
         figures
     }
@@ -140,23 +137,24 @@ impl KeyFigure {
         Self::new("messages received", grouped(step.consumer.received), note)
     }
 
-    fn requests(run: &Run) -> Self {
-        let load = run.deployment.measured_load(&run.measured);
+    fn requests(run: &Run) -> Option<Self> {
+        let load = run.load()?;
         let note = format!(
             "{:.1} PUT, {:.1} GET, {:.1} LIST",
             load.puts, load.gets, load.lists
         );
-        Self::new("requests a second", marked_requests(run), note)
+        Some(Self::new("requests a second", marked_requests(run)?, note))
     }
 
     /// The key figure for the bytes and objects that the store would hold in production.
-    fn stored(stored: Stored, run: &Run) -> Self {
-        let traffic = Traffic::billed(&run.measured, &run.deployment);
-        let checkpoints = run.deployment.checkpoints(&traffic);
+    fn stored(run: &Run, deployment: &Deployment) -> Option<Self> {
+        let stored = run.stored()?;
+        let traffic = Traffic::billed(&run.measured, deployment);
+        let checkpoints = deployment.checkpoints(&traffic);
         let mut note = format!(
             "{} objects, {}{}; includes {} of checkpoints",
             stored.count(),
-            Stored::retention_phrase(run.deployment.retention_seconds()),
+            Stored::retention_phrase(deployment.retention_seconds()),
             run.on_average(),
             checkpoints.size()
         );
@@ -173,13 +171,13 @@ impl KeyFigure {
                 );
             }
         }
-        Self::new("stored", stored.size(), note)
+        Some(Self::new("stored", stored.size(), note))
     }
 
     fn store_cost(run: &Run) -> Self {
         let name = if !run.shows_dollars {
             "the same traffic on S3, a month"
-        } else if run.deployment.is_billed {
+        } else if run.tariff.is_billed {
             "cost a month"
         } else {
             "would cost a month"
@@ -286,10 +284,10 @@ fn request_cost_note(run: &Run) -> String {
     );
 
     let counts_retention = run.measured.bill.is_some() || !run.measured.retention.is_empty();
-    if run.deployment.retention_seconds().is_some() && !counts_retention {
+    if run.info.spec.topic.features.retention.is_some() && !counts_retention {
         note += ", not counting the requests of retention";
     }
-    if run.deployment.bill_lacks_polls(&run.measured) {
+    if run.tariff.bill_lacks_polls(&run.measured) {
         note += &format!(
             "; up to {} for polling on a cloud store",
             dollars(cost.polling_usd)

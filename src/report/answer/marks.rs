@@ -18,10 +18,10 @@ pub(crate) fn marked_latency(run: &Run, percentile: f64) -> Option<String> {
 }
 
 /// Formats the requests a second, with a leading `~` if they are in doubt.
-pub(crate) fn marked_requests(run: &Run) -> String {
-    let requests = run.deployment.measured_load(&run.measured).requests();
+pub(crate) fn marked_requests(run: &Run) -> Option<String> {
+    let requests = run.load()?.requests();
     let mark = if run.cost.is_rough() { "~" } else { "" };
-    format!("{mark}{requests:.1}")
+    Some(format!("{mark}{requests:.1}"))
 }
 
 /// A range of latencies as text: `231-282 ms`, `950 ms-1.20 s`.

@@ -459,11 +459,11 @@ fn push_resources(row: &mut Row, run: &Run) {
     row.push_detail(
         Detail::Requests,
         "requests/s",
-        is_sustained.then(|| marked_requests(run)),
+        marked_requests(run).filter(|_| is_sustained),
     );
 
-    let stored = Stored::predicted(&run.measured, &run.deployment);
-    let (kept, growth) = match run.deployment.retention_seconds() {
+    let stored = run.stored();
+    let (kept, growth) = match run.info.spec.topic.features.retention {
         Some(_) => (stored, None),
         None => (None, stored),
     };
@@ -504,8 +504,7 @@ fn clocks_cell(step: &StepReport) -> Option<String> {
 /// Names the prices if they aren't those of the store that was measured, and says if the amount is
 /// for more than this topic.
 fn prices_suffix(run: &Run) -> String {
-    let deployment = &run.deployment;
-    if run.measured.has_store() && !deployment.is_billed {
+    if run.measured.has_store() && !run.tariff.is_billed {
         return format!(" at {} prices", run.price_list());
     }
     bill_remark(run)

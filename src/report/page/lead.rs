@@ -195,8 +195,7 @@ fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
         let cost = if is_priced {
             sweep.first().cost.ranked_usd()
         } else {
-            let run = sweep.first();
-            run.deployment.measured_load(&run.measured).requests()
+            sweep.first().load().unwrap_or_default().requests()
         };
         trials.push(Trial {
             sweep_index,

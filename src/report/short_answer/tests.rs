@@ -650,7 +650,7 @@ fn a_store_beside_kafka_has_dollars() {
 fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
     let mut rate = reference().sweeps[STORE_SWEEP].rates.remove(0);
     rate.info.spec.topic.features.retention = None;
-    let deployment = Deployment::new(&rate.info);
+    let deployment = Deployment::of_run(&rate.info).unwrap();
     let step = &mut rate.measured;
     let plain = Stored::predicted(step, &deployment).unwrap();
 
@@ -678,7 +678,7 @@ fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
     let uploads = rows.iter_mut().find(|row| row.purpose == Purpose::DataPut);
     uploads.unwrap().purpose = Purpose::HedgedPut;
 
-    let deployment = Deployment::new(&rate.info);
+    let deployment = Deployment::of_run(&rate.info).unwrap();
     let kept = Stored::predicted(&rate.measured, &deployment).unwrap();
     let bill = deployment.measured_bill(&rate.measured).unwrap();
     let usd = kept.bytes / GIGABYTE * rate.info.pricing.prices.storage_gb_month;

@@ -116,7 +116,9 @@ fn configs_for_interval(
     if spec.expects_group_commit() {
         let ungrouped = session.config().retimed(timing)?;
         configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
-    } else if Deployment::new(&as_given.info).suits_group_commit(rate) {
+    } else if Deployment::of_run(&as_given.info)
+        .is_some_and(|deployment| deployment.suits_group_commit(rate))
+    {
         let grouped = session.config().retimed(timing)?;
         configs.push(grouped.in_directory(&format!("{name}-group")));
     }

@@ -126,10 +126,19 @@ fn plan_each(setup: &Setup, objective: &[Assertion]) -> Result<Vec<Plan>, Failur
         .filter_map(Assertion::latency_limit)
         .collect();
     let mut plans = Vec::new();
-    for variant in setup.on_delta() {
+    for variant in &setup.variants {
         let config = &variant.config;
+        let Some(table) = config.info.spec.table() else {
+            continue;
+        };
         let records = variant.records()?;
-        let plan = Plan::new(&config.info, records.as_ref(), &config.rates, &limits);
+        let plan = Plan::new(
+            &config.info,
+            table,
+            records.as_ref(),
+            &config.rates,
+            &limits,
+        );
         plans.push(plan.map_err(Failure::usage_from)?);
     }
     Ok(plans)

@@ -106,9 +106,12 @@ impl Setup {
 
     /// Warns if the highest rate needs more different records than the payload file has.
     pub(super) fn warn_of_repeated_records(&self) {
-        let warnings = self.on_delta().filter_map(|VariantSetup { config, .. }| {
-            Deployment::new(&config.info).repeated_records(*config.rates.last()?)
-        });
+        let warnings = self
+            .variants
+            .iter()
+            .filter_map(|VariantSetup { config, .. }| {
+                Deployment::of_run(&config.info)?.repeated_records(*config.rates.last()?)
+            });
         for warning in distinct(warnings) {
             eprint_warning(&warning);
         }

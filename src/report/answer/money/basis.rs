@@ -1,6 +1,6 @@
 //! Says what an amount of dollars is for: the billed rate, the compression and the retention.
 
-use crate::base::units::Rate;
+use crate::base::units::{Rate, Seconds};
 use crate::cost::{ClusterName, KafkaSide, Messages, PricedTraffic, retention_in_words};
 use crate::judge::run::Run;
 use crate::results::result::Outcome;
@@ -32,13 +32,14 @@ pub(crate) fn storage_on_kafka(side: &KafkaSide, rate: Rate) -> String {
 
 /// The compression and the retention of a run's cost.
 pub(crate) fn storage_of_run(run: &Run) -> String {
-    if !run.measured.has_store()
-        && let Some(side) = &run.kafka_side
-    {
+    if let Some(PricedTraffic { deployment, .. }) = run.priced_traffic() {
+        return storage_in_words(&deployment.messages, deployment.retention_seconds());
+    }
+    if let Some(side) = &run.kafka_side {
         return storage_on_kafka(side, run.billed_rate());
     }
-    let deployment = PricedTraffic::of_run(&run.deployment, &run.measured).deployment;
-    storage_in_words(&deployment.messages, deployment.retention_seconds())
+    let retention = run.info.spec.topic.features.retention;
+    storage_in_words(&Messages::new(&run.info), retention.map(Seconds::as_f64))
 }
 
 /// A clause on what the costs of these runs are for; `None` if no run has a cost. Beside a store,
@@ -63,7 +64,7 @@ pub(crate) fn cost_basis<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<Stri
 
 /// `lowest` is the lowest rate of all runs. A run below the average is billed at its own rate.
 fn billed_rate(lowest: Rate, run: &Run) -> String {
-    let Some(average) = run.deployment.average_rate else {
+    let Some(average) = run.info.spec.topic.average_rate else {
         return "a constant rate".to_owned();
     };
     let at_most = if lowest < average { "at most " } else { "" };

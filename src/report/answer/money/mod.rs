@@ -13,7 +13,7 @@ use super::wording::paragraph;
 use crate::base::amounts::dollars;
 use crate::base::units::grouped;
 use crate::cost::{
-    Cheaper, ClusterName, Condition, CostComparison, KafkaCost, Obstacle, PriceOrigin,
+    Cheaper, ClusterName, Condition, CostComparison, KafkaCost, Messages, Obstacle, PriceOrigin,
     SMALL_CLUSTER_USD,
 };
 use crate::judge::run::Run;
@@ -46,11 +46,11 @@ impl CostFinding {
             return None;
         }
         let mut finding = Self::calculated(run.cost_comparison()?, run.price_list());
-        if run.deployment.is_billed && !run.deployment.is_on_test_server {
+        if run.tariff.is_billed && !run.tariff.is_on_test_server {
             finding.store_name = run.name().to_owned();
             finding.verb = "costs";
         }
-        finding.has_other_prices = !run.deployment.is_on_priced_store;
+        finding.has_other_prices = !run.tariff.is_on_priced_store;
         finding.has_kafka_run = !run.kafka_runs.is_empty();
         if sweep.rates.len() > 1 {
             finding.subject = format!("at {}/s, ", run.rate().grouped());
@@ -137,7 +137,7 @@ impl CostFinding {
 
     /// What follows the claim that the store is cheaper. It is empty unless the store is S3 Express.
     pub(super) fn zone_reservation(&self) -> &'static str {
-        if self.costs.store.deployment.priced_store == Some(StoreKind::Express) {
+        if self.costs.store.deployment.tariff.priced_store == Some(StoreKind::Express) {
             ", but has only one zone"
         } else {
             ""
@@ -199,7 +199,7 @@ impl CostFinding {
         if on_kafka != storage_in_words(&deployment.messages, deployment.retention_seconds()) {
             notes.push(format!("on Kafka, messages are {on_kafka}"));
         }
-        if deployment.price_origin() != PriceOrigin::Aws {
+        if deployment.tariff.price_origin() != PriceOrigin::Aws {
             notes.push(if kafka.is_described() {
                 "Kafka is priced on AWS, except where [kafka] gives a price".to_owned()
             } else {
@@ -247,7 +247,7 @@ impl CostFinding {
 /// says how to measure that one. Returns `None` for any other run.
 pub(super) fn other_store_clause(run: &Run) -> Option<String> {
     let has_met = run.assessment.passes() && !run.limits().is_empty();
-    if !has_met || !run.measured.has_store() || run.deployment.is_on_priced_store {
+    if !has_met || !run.measured.has_store() || run.tariff.is_on_priced_store {
         return None;
     }
     let priced = run.price_list();
@@ -255,7 +255,7 @@ pub(super) fn other_store_clause(run: &Run) -> Option<String> {
         "the latency on {} says nothing about {priced}; run this `s3mq bench` there",
         run.name()
     );
-    if let Some(model) = run.deployment.priced_store.and_then(StoreKind::model) {
+    if let Some(model) = run.tariff.priced_store.and_then(StoreKind::model) {
         clause += &format!(", or simulate it with --store-model {model}");
     }
     Some(clause)
@@ -299,9 +299,9 @@ impl Findings {
             return;
         }
 
-        let mut repetition = run.deployment.messages.compression_warning.clone();
-        if run.measured.has_store() {
-            let paced = run.deployment.paced_like(&run.measured);
+        let mut repetition = Messages::new(&run.info).compression_warning;
+        if let Some(deployment) = &run.deployment {
+            let paced = deployment.paced_like(&run.measured);
             repetition = paced.repeated_records(run.rate()).or(repetition);
         }
         if let Some(warning) = repetition {
@@ -310,7 +310,9 @@ impl Findings {
         if let Some(warning) = partial_file_warning(run) {
             self.conditions.add_about(subject, warning);
         }
-        if let Some(usd) = run.deployment.kms_usd(&run.measured) {
+        if let Some(deployment) = &run.deployment
+            && let Some(usd) = deployment.kms_usd(&run.measured)
+        {
             let hint = format!(
                 "of the cost, {} is for calls to KMS. \
                  With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
@@ -361,12 +363,13 @@ impl Findings {
 
 /// Warns if the records that a run has sent don't stand for its whole payload file.
 fn partial_file_warning(run: &Run) -> Option<String> {
-    run.deployment.records?;
-    let factor = run.deployment.messages.size_factor_in(&run.measured);
+    run.info.spec.topic.payload_file.as_ref()?;
+    let messages = Messages::new(&run.info);
+    let factor = messages.size_factor_in(&run.measured);
     if (factor - 1.0).abs() <= SIZE_TOLERANCE {
         return None;
     }
-    let mean_bytes = run.deployment.messages.message_bytes;
+    let mean_bytes = messages.message_bytes;
     Some(format!(
         "the sent records had {} B on average, against {} B in --payload-file, so only the cost is \
          for the whole file; shuffle the file, or run longer",
@@ -377,8 +380,7 @@ fn partial_file_warning(run: &Run) -> Option<String> {
 
 /// Says why the cost of a rate isn't exactly the cost at `--average-rate`; `None` if it is.
 fn average_rate_note(run: &Run) -> Option<String> {
-    let deployment = &run.deployment;
-    let average = deployment.average_rate?;
+    let average = run.info.spec.topic.average_rate?;
     if run.rate() < average {
         return Some(format!(
             "this rate is below --average-rate {}, \
@@ -386,7 +388,8 @@ fn average_rate_note(run: &Run) -> Option<String> {
             average.grouped()
         ));
     }
-    if run.rate() == average || !run.measured.has_store() {
+    let deployment = run.deployment.as_ref()?;
+    if run.rate() == average {
         return None;
     }
 

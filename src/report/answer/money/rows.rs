@@ -1,6 +1,7 @@
 //! The cost in a table's row. It says where the bill is for another system than the one measured.
 
 use crate::base::amounts::dollars_between;
+use crate::base::units::Seconds;
 use crate::cost::{KafkaCost, retention_in_words};
 use crate::judge::run::Run;
 use crate::results::result::Outcome;
@@ -33,9 +34,9 @@ pub(crate) fn candidate_cost(run: &Run) -> Option<String> {
 pub(crate) fn bill_remark(run: &Run) -> String {
     if !run.measured.has_store() {
         remark_on_kafka(run)
-    } else if run.deployment.machines_usd() > 0.0 {
+    } else if run.tariff.machines_usd() > 0.0 {
         " for all machines".to_owned()
-    } else if !run.deployment.is_on_priced_store {
+    } else if !run.tariff.is_on_priced_store {
         format!(" if on {}", run.price_list())
     } else if run.other_region().is_some() {
         format!(" at {} prices", run.price_list())
@@ -50,7 +51,7 @@ fn remark_on_kafka(run: &Run) -> String {
         return remark;
     };
     if side.given_usd.is_some() {
-        if run.deployment.machines_usd() > 0.0 {
+        if run.tariff.machines_usd() > 0.0 {
             remark += " for the topic's share";
         }
         return remark;
@@ -63,7 +64,7 @@ fn remark_on_kafka(run: &Run) -> String {
         remark += &format!(", with {}", side.codec.as_deref().unwrap_or("no codec"));
     }
     // Only `retention_days` in a price file gives Kafka another retention than the topic's.
-    let of_topic = run.deployment.retention_seconds();
+    let of_topic = run.info.spec.topic.features.retention.map(Seconds::as_f64);
     let billed = retention_in_words(side.retention_seconds);
     if side.is_described() && billed != retention_in_words(of_topic) {
         remark += &format!(", kept {billed}");

@@ -213,7 +213,7 @@ impl PlanAnswer<'_> {
             "the store has the prices of {}",
             featured.plan.info.pricing.prices.name
         );
-        if costs.store.deployment.price_origin() == PriceOrigin::Aws {
+        if costs.store.deployment.tariff.price_origin() == PriceOrigin::Aws {
             prices += ", and is reached through a gateway VPC endpoint";
         }
         let mut paragraphs = vec![sentence(&prices)];

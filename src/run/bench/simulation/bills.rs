@@ -112,7 +112,7 @@ fn check_idling(flags: &str) {
         &format!("--autocommit-duration-ms 500 --consumers 2 --subscription a {flags}"),
     );
     let sent = s3mq_testkit::run(idle_load(&bench));
-    let calculated = Deployment::new(&bench.info).idle_load();
+    let calculated = Deployment::of_run(&bench.info).unwrap().idle_load();
     let ratio = bench.info.pricing.prices.usd_per_second(calculated)
         / bench.info.pricing.prices.usd_per_second(sent);
     assert!(

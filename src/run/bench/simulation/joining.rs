@@ -23,7 +23,9 @@ fn producers_join_a_group_if_the_plan_says_so() {
 
         let finished = bench.run();
 
-        let predicted = Deployment::new(&bench.info).has_group_commit(rate.into());
+        let predicted = Deployment::of_run(&bench.info)
+            .unwrap()
+            .has_group_commit(rate.into());
         assert_eq!(predicted, joins, "{rate}/s with {flags}");
         assert_eq!(
             finished.summary["group_commit"], joins,
