@@ -31,7 +31,7 @@ use crate::base::measure::Percentiles;
 use crate::base::units::Seconds;
 use crate::spec::workload::{Keys, MessageKeys, Records};
 
-pub(crate) use resolve::GivenTiming;
+pub(crate) use resolve::{GivenTiming, usual_warmup_seconds};
 pub(crate) use target::{ClientSpec, GroupCommit, QueueSpec, TableSpec, Target, TransportKind};
 pub(crate) use topic::{Features, PayloadFile, Topic, TopicPart};
 

@@ -91,11 +91,11 @@ impl RunSpec {
     /// Sets the duration, the warm-up and the measured time.
     fn resolve_measured_window(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
         let duration_seconds = timing.duration.as_f64();
-        let tenth = (duration_seconds / 10.0).min(30.0);
-        let usual_warmup = timing.usual_warmup_seconds.unwrap_or(tenth);
-        // Joining a group is a part of starting up, but half of a short run is left to measure.
-        let joining = self.time_to_join().unwrap_or_default().as_secs_f64();
-        let default_warmup = usual_warmup.max(joining.min(duration_seconds / 2.0));
+        self.timing.duration = timing.duration;
+        let usual_warmup = timing.usual_warmup_seconds;
+        let default_warmup = usual_warmup
+            .unwrap_or(usual_warmup_seconds(duration_seconds))
+            .max(self.joining_time().as_secs_f64());
         let warmup_seconds = timing.warmup_seconds.unwrap_or(default_warmup);
         if warmup_seconds >= duration_seconds {
             return Err(FlagConflict::WarmupTooLong {
@@ -105,10 +105,16 @@ impl RunSpec {
         }
 
         let window = measured_window(warmup_seconds, duration_seconds, self.batch_interval());
-        self.timing.duration = timing.duration;
         self.timing.warmup_seconds = window.start;
         self.timing.measured_seconds = window.end - window.start;
         Ok(())
+    }
+
+    /// The first part of the run, in which its producers may still be joining their group. It
+    /// leaves half of a short run to measure.
+    pub(crate) fn joining_time(&self) -> Duration {
+        let half = self.timing.duration.as_duration() / 2;
+        self.time_to_join().unwrap_or_default().min(half)
     }
 
     /// Checks that a consumer has time to catch up after its pause, and that retention doesn't
@@ -132,6 +138,11 @@ impl RunSpec {
         }
         Ok(())
     }
+}
+
+/// The default warm-up of a run of this length, if no producer has to join a group.
+pub(crate) fn usual_warmup_seconds(duration_seconds: f64) -> f64 {
+    (duration_seconds / 10.0).min(30.0)
 }
 
 /// The part of a run that is measured, in seconds after its first message. It consists of whole

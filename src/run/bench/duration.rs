@@ -4,8 +4,8 @@
 use crate::base::exit::Failure;
 use crate::base::measure::{is_supported, values_to_support};
 use crate::base::units::{Rate, Seconds};
-use crate::spec::RunSpec;
 use crate::spec::assertion::Assertion;
+use crate::spec::{RunSpec, usual_warmup_seconds};
 
 /// Fails if a rate yields too few messages, or if an assertion is impossible to meet at these
 /// rates. `option` names the flag that gave the assertions, for the error message.
@@ -115,9 +115,9 @@ fn seconds_to_support(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
     let measured = values_to_support(percentile) / deliveries_per_second(rate, spec);
     // Up to one commit interval is excluded at each end of the measured period.
     let after_warmup = measured + 2.0 * spec.batch_interval().as_secs_f64();
-    // The default warm-up is a tenth of the run, and at most 30 s. Joining a group may prolong it.
+    // The warm-up is a share of the whole run, and not of the time after it.
     let joining = spec.time_to_join().unwrap_or_default().as_secs_f64();
-    let default_warmup = (after_warmup / 9.0).min(30.0).max(joining);
+    let default_warmup = usual_warmup_seconds(after_warmup / 0.9).max(joining);
     let warmup = spec.timing.warmup_seconds.max(default_warmup);
     after_warmup + warmup
 }

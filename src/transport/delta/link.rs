@@ -25,8 +25,6 @@ pub(super) struct Link {
     stall_threshold: Duration,
     /// The number of outages that earlier calls of [`Health::ended_stalls`] have examined.
     seen_outages: AtomicUsize,
-    /// Whether the role has stored a data file for group commit.
-    pub(super) was_in_group: bool,
 }
 
 impl Link {
@@ -39,7 +37,6 @@ impl Link {
             steady: SteadyMeter::new(commit_interval),
             stall_threshold: StoreStalls::threshold(commit_interval),
             seen_outages: AtomicUsize::new(0),
-            was_in_group: false,
         }
     }
 
@@ -65,7 +62,7 @@ impl Link {
         let fitted = steady.map(|steady| Counters::from_array(steady.fitted));
         let loads = RoleLoads {
             steady: fitted.map(|counters| counters.by_purpose(role)),
-            thirds: steady.map(|steady| self.thirds(role, steady)),
+            thirds: steady.map(|steady| thirds(role, steady)),
             running: Counters::between(&self.opening, &sent).by_purpose(role),
         };
 
@@ -79,18 +76,18 @@ impl Link {
             loads: Some(Box::new(loads)),
         }
     }
+}
 
-    /// The request rates in each third of the run. Comparing them shows whether the store's speed
-    /// changed.
-    fn thirds(&self, role: Kind, steady: Steady<COUNTERS>) -> [Loads; 3] {
-        let mut thirds = steady.thirds;
-        // A new consumer is still learning when to poll, and producers race until their group has
-        // formed. Another rate in their first third doesn't mean that the store has changed.
-        if role == Kind::Consumer || self.was_in_group {
-            thirds[0] = steady.fitted;
-        }
-        thirds.map(|third| Counters::from_array(third).by_purpose(role))
+/// The request rates in each third of the run. Comparing them shows whether the store's speed
+/// changed.
+fn thirds(role: Kind, steady: Steady<COUNTERS>) -> [Loads; 3] {
+    let mut thirds = steady.thirds;
+    // A new consumer is still learning when to poll. Another rate in its first third doesn't
+    // mean that the store has changed.
+    if role == Kind::Consumer {
+        thirds[0] = steady.fitted;
     }
+    thirds.map(|third| Counters::from_array(third).by_purpose(role))
 }
 
 /// The bytes and duration of large transfers: downloads for a consumer, and uploads for other

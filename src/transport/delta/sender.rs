@@ -1,5 +1,7 @@
 //! Appends batches to a table.
 
+use std::time::Duration;
+
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -16,6 +18,9 @@ use s3mq_queue::{Error, ProducerBuilder, Queue};
 pub(crate) struct TableSender {
     producer: Producer,
     link: Link,
+    /// The batches that are left until the requests count as steady. Producers that choose group
+    /// commit race for versions until they have joined.
+    unsteady_batches: u32,
     notices: Notices,
     /// Background tasks, which are aborted when the sender is dropped.
     pub(super) background: JoinSet<()>,
@@ -32,6 +37,7 @@ impl TableSender {
         queue: &Queue,
         table: &TableSpec,
         builder: ProducerBuilder,
+        joining: Duration,
     ) -> Result<Self, Error> {
         let (notice_sender, received) = mpsc::unbounded_channel();
         let builder = builder.notices(notice_sender);
@@ -47,6 +53,7 @@ impl TableSender {
         Ok(Self {
             producer,
             link: Link::begin(queue, table),
+            unsteady_batches: joining.div_duration_f64(table.commit_interval.as_duration()) as u32,
             notices,
             background: JoinSet::new(),
         })
@@ -75,7 +82,10 @@ impl Sender for TableSender {
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), Error> {
-        self.link.sample();
+        match self.unsteady_batches.checked_sub(1) {
+            Some(left) => self.unsteady_batches = left,
+            None => self.link.sample(),
+        }
         match &mut self.producer {
             Producer::S3mq(producer) => producer.append(batch).await,
             Producer::Deltalake(producer) => producer.append(batch).await,
@@ -109,7 +119,6 @@ impl Sender for TableSender {
                 (producer.epoch, producer.cold_open, producer.appended())
             }
         };
-        self.link.was_in_group = appended.grouped_files > 0;
         Sent {
             by,
             cold_open,

@@ -87,7 +87,7 @@ impl Topic for Table {
         let queue = self.role_queue(spec.uses_notifications());
         let builder = builders::producer(&queue, table, settings);
         let builder = builder.checkpoints_by(self.checkpoints());
-        let mut sender = TableSender::open(&queue, table, builder).await?;
+        let mut sender = TableSender::open(&queue, table, builder, spec.joining_time()).await?;
         if settings.maintains_table
             && let Some(retention) = spec.retention()
         {

@@ -108,7 +108,7 @@ fn producer_roles_that_start_together_stop_racing_too() {
         let (_, queue) = connect(&config).await;
         let table = settings.spec.table().unwrap();
         let builder = queue.producer().group_commit(false);
-        let open = |_| TableSender::open(&queue, table, builder.clone());
+        let open = |_| TableSender::open(&queue, table, builder.clone(), Duration::ZERO);
         let senders = join_all((0..2).map(open)).await.into_iter();
         let roles = senders.map(|sender| {
             let shutdown = Shutdown {
