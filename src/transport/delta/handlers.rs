@@ -31,22 +31,18 @@ pub(super) struct Handlers {
     /// The handler that has got the latest delivery.
     starting: usize,
     routes_by_key: bool,
+    /// The number of batches in all queues.
+    queued: usize,
     /// The handler whose queue has no room, so that nothing more is received.
     full: Option<usize>,
-    /// The times for which the subscription sees another reason than the real one.
-    misjudged: BTreeMap<MisjudgedWait, Duration>,
-    /// The time up to which `misjudged` is counted.
+    /// How long messages have waited in the handlers' queues, by the reason.
+    waited: BTreeMap<WaitReason, Duration>,
+    /// The time up to which `waited` is counted.
     counted_until: Instant,
     queue_size: usize,
     work_time: WorkTime,
     nack_rate: f64,
     random: StdRng,
-}
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct MisjudgedWait {
-    seen: WaitReason,
-    real: WaitReason,
 }
 
 struct Handler {
@@ -77,8 +73,9 @@ impl Handlers {
             working: BinaryHeap::new(),
             starting: 0,
             routes_by_key,
+            queued: 0,
             full: None,
-            misjudged: BTreeMap::new(),
+            waited: BTreeMap::new(),
             counted_until: Instant::now(),
             queue_size: subscribed.receiver_queue_size,
             work_time: subscribed.work_time,
@@ -151,6 +148,7 @@ impl Handlers {
 
     /// Gives the messages back that no handler has begun.
     pub(super) fn empty_queues(&mut self) {
+        self.queued = 0;
         for handler in &mut self.handlers {
             for batch in handler.queue.drain(..) {
                 batch.into_receipt().take_back();
@@ -174,41 +172,35 @@ impl Handlers {
         permits
     }
 
-    /// Corrects the subscription's reasons for its waits. It sees only whether the pool receives,
-    /// and not that messages wait in the handlers' queues.
+    /// Corrects the subscription's reasons for its waits. While messages wait in the handlers'
+    /// queues, it believes that it waits for data, or for permits if a queue is full.
     pub(super) fn correct_waits(&self, waited_seconds: &mut BTreeMap<WaitReason, f64>) {
-        for (wait, time) in &self.misjudged {
-            let seen_seconds = waited_seconds.entry(wait.seen).or_default();
-            let moved_seconds = seen_seconds.min(time.as_secs_f64());
-            *seen_seconds -= moved_seconds;
-            *waited_seconds.entry(wait.real).or_default() += moved_seconds;
+        if !self.routes_by_key {
+            return;
         }
+        let mut data_seconds = waited_seconds.remove(&WaitReason::Data).unwrap_or(0.0);
+        data_seconds += waited_seconds.remove(&WaitReason::Permits).unwrap_or(0.0);
+        for (&reason, time) in &self.waited {
+            let seconds = time.as_secs_f64().min(data_seconds);
+            data_seconds -= seconds;
+            *waited_seconds.entry(reason).or_default() += seconds;
+        }
+        waited_seconds.insert(WaitReason::Data, data_seconds);
     }
 
     /// Counts the time since the last call. Each wait is followed by a call, before anything changes.
     fn count_time(&mut self) {
-        if !self.routes_by_key {
-            return;
-        }
         let now = Instant::now();
-        let time = now - self.counted_until;
-        self.counted_until = now;
-        if self.handlers.iter().all(|handler| handler.queue.is_empty()) {
+        let time = now - std::mem::replace(&mut self.counted_until, now);
+        if self.queued == 0 {
             return;
         }
-
-        let seen = if self.full.is_some() {
-            WaitReason::Permits
-        } else {
-            WaitReason::Data
-        };
-        let real = if self.working.len() == self.handlers.len() {
+        let reason = if self.working.len() == self.handlers.len() {
             WaitReason::Permits
         } else {
             WaitReason::Keys
         };
-        let wait = MisjudgedWait { seen, real };
-        *self.misjudged.entry(wait).or_default() += time;
+        *self.waited.entry(reason).or_default() += time;
     }
 
     /// Handlers that neither work nor refuse take whole batches.
@@ -228,6 +220,7 @@ impl Handlers {
 
     fn enqueue(&mut self, batch: MessageBatch) {
         self.count_time();
+        self.queued += 1;
         if !self.routes_by_key {
             // `has_room` has found a free handler.
             self.handlers[self.ready[0]].queue.push_back(batch);
@@ -250,6 +243,7 @@ impl Handlers {
     fn take_queued(&mut self) -> Option<MessageBatch> {
         let number = *self.ready.front()?;
         let batch = self.handlers[number].queue.pop_front()?;
+        self.queued -= 1;
         self.ready.pop_front();
         self.full.take_if(|full| *full == number);
         self.starting = number;
@@ -299,6 +293,7 @@ impl Handlers {
         for batch in std::mem::take(queue) {
             if key.is_some() && key_of(&batch) == key {
                 batch.into_receipt().take_back();
+                self.queued -= 1;
                 self.full.take_if(|full| *full == number);
             } else {
                 queue.push_back(batch);
