@@ -85,8 +85,8 @@ impl<'options> Unsent<'options> {
 pub(super) fn check_place_for_unsent() -> io::Result<()> {
     if let Err(error) = tempfile::tempfile() {
         return Err(io::Error::other(format!(
-            "a failure would lose messages, since {} takes no temporary file ({}); set TMPDIR to \
-             a writable directory",
+            "cannot create a file in {} ({}), where a failure would save the unsent messages; set \
+             TMPDIR to a writable directory",
             std::env::temp_dir().display(),
             error.kind()
         )));

@@ -13,10 +13,6 @@ use std::time::Duration;
 
 use crate::results::cost::Load;
 
-/// Cumulative counts of requests and bytes. They have the fields of a rate, which they become when
-/// they are divided by a time.
-pub(crate) type Totals = Load;
-
 /// When this many readings are stored, half of them are dropped.
 const MAX_READINGS: usize = 512;
 /// The minimum number of readings for estimating a steady-state rate.
@@ -35,7 +31,8 @@ pub(crate) struct Steady<const N: usize> {
 #[derive(Clone, Copy, Debug)]
 struct Reading<const N: usize> {
     at_ns: u64,
-    totals: [Totals; N],
+    /// The counts so far, in the fields of a rate. Divided by a time, they become a rate.
+    totals: [Load; N],
 }
 
 impl<const N: usize> Reading<N> {
@@ -43,7 +40,7 @@ impl<const N: usize> Reading<N> {
         (self.at_ns - earlier.at_ns) as f64 / 1e9
     }
 
-    fn sent_since(&self, earlier: &Self, counter: usize) -> Totals {
+    fn sent_since(&self, earlier: &Self, counter: usize) -> Load {
         self.totals[counter].minus(earlier.totals[counter])
     }
 
@@ -76,7 +73,7 @@ impl<const N: usize> SteadyMeter<N> {
 
     /// Takes a reading when a batch is handled, unless the last reading is too recent. `totals`
     /// returns the counts of all requests that the role has sent so far.
-    pub(crate) fn sample(&mut self, now_ns: u64, totals: impl FnOnce() -> [Totals; N]) {
+    pub(crate) fn sample(&mut self, now_ns: u64, totals: impl FnOnce() -> [Load; N]) {
         if let Some(last) = self.readings.last()
             && now_ns <= last.at_ns + self.gap_ns
         {

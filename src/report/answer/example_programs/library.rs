@@ -93,7 +93,7 @@ impl Parts {
         let queue = &self.queue.python;
         let producer = &self.producer.python;
         let send = &self.send.python;
-        let receive = &self.receiving.code.python;
+        let receive = &self.receiving.functions.python;
         let mut imports = self.receiving.imports.python.clone();
         let mut attribute = "data";
         if self.has_rows {
@@ -128,7 +128,7 @@ if __name__ == "__main__":
         let queue = &self.queue.rust;
         let producer = &self.producer.rust;
         let send = &self.send.rust;
-        let receive = &self.receiving.code.rust;
+        let receive = &self.receiving.functions.rust;
         let mut receive_calls = String::new();
         for arguments in &self.receive_calls {
             receive_calls += &format!("    receive(&queue, {arguments}).await?;\n");

@@ -8,8 +8,13 @@ use s3mq_queue::SubscriptionType;
 pub(super) struct Receiving {
     /// Whole lines.
     pub(super) imports: Code,
-    /// The functions, or while they are put together, the body of `receive`.
-    pub(super) code: Code,
+    pub(super) functions: Code,
+}
+
+/// The part of `receive` that takes the messages of an open subscription.
+struct Handling {
+    imports: Code,
+    body: Code,
 }
 
 /// `consumer` is the expression that prepares the consumer.
@@ -32,7 +37,7 @@ pub(super) fn of_consumer(consumer: &Code) -> Receiving {
     );
     Receiving {
         imports: Code::new("import itertools\n", ""),
-        code: Code { python, rust },
+        functions: Code { python, rust },
     }
 }
 
@@ -49,7 +54,7 @@ pub(super) fn of_subscription(subscription: &Code, subscribed: &Subscribed) -> R
         "def receive(name, count):
     with {} as subscription:
 {}",
-        subscription.python, handling.code.python
+        subscription.python, handling.body.python
     );
     let rust = format!(
         "async fn receive(queue: &Queue, name: &str, count: usize) -> Result<()> {{
@@ -58,15 +63,15 @@ pub(super) fn of_subscription(subscription: &Code, subscribed: &Subscribed) -> R
     subscription.close().await?;
     Ok(())
 }}",
-        subscription.rust, handling.code.rust
+        subscription.rust, handling.body.rust
     );
     Receiving {
         imports: handling.imports,
-        code: Code { python, rust },
+        functions: Code { python, rust },
     }
 }
 
-fn one_handler() -> Receiving {
+fn one_handler() -> Handling {
     let python = "        for message in itertools.islice(subscription, count):
             handle(message)
             message.ack()";
@@ -75,19 +80,18 @@ fn one_handler() -> Receiving {
         handle(&message).await;
         message.ack();
     }";
-    Receiving {
+    Handling {
         imports: Code::new("import itertools\n", ""),
-        code: Code::new(python, rust),
+        body: Code::new(python, rust),
     }
 }
 
 const IMPORTS_OF_THREADS: &str =
     "import itertools\nimport threading\nfrom queue import Queue as Inbox\n";
 
-const BY_KEY: &str =
-    "Each key has one handler. Retry there, since a nack lets the messages in its inbox overtake.";
+const BY_KEY: &str = "Each key has one handler. Retry inside `handle`: after a nack, queued messages would overtake.";
 
-fn handlers_by_key(handlers: usize, queue_size: usize) -> Receiving {
+fn handlers_by_key(handlers: usize, queue_size: usize) -> Handling {
     let python = python_threads(
         &format!("# {BY_KEY}\n        inboxes = [Inbox({queue_size}) for _ in range({handlers})]"),
         "inboxes[hash(message.key) % len(inboxes)]",
@@ -117,13 +121,13 @@ fn handlers_by_key(handlers: usize, queue_size: usize) -> Receiving {
     handlers.join_all().await;"#
     );
     let rust_imports = "use tokio::sync::mpsc;\nuse tokio::task::JoinSet;\n";
-    Receiving {
+    Handling {
         imports: Code::new(IMPORTS_OF_THREADS, rust_imports),
-        code: Code { python, rust },
+        body: Code { python, rust },
     }
 }
 
-fn any_free_handler(handlers: usize) -> Receiving {
+fn any_free_handler(handlers: usize) -> Handling {
     let python = python_threads(
         &format!("inboxes = [Inbox(1)] * {handlers}  # All threads share one inbox."),
         "inboxes[0]",
@@ -142,9 +146,9 @@ fn any_free_handler(handlers: usize) -> Receiving {
     }}
     handlers.join_all().await;"
     );
-    Receiving {
+    Handling {
         imports: Code::new(IMPORTS_OF_THREADS, "use tokio::task::JoinSet;\n"),
-        code: Code { python, rust },
+        body: Code { python, rust },
     }
 }
 

@@ -192,7 +192,8 @@ impl Cutter {
 
         // `try_send` can't find the channel full, because a batch only becomes due after the sender
         // has taken the previous batch.
-        let batch = self.close_batch(Batcher::close);
+        let mut batch = self.batcher.close();
+        self.note_closed(&mut batch);
         self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
@@ -228,7 +229,8 @@ impl Cutter {
             return;
         }
         let earlier = self.cut_batches;
-        let batch = self.close_batch(Batcher::close);
+        let mut batch = self.batcher.close();
+        self.note_closed(&mut batch);
         s3mq_seam::block_on(async {
             tokio::select! {
                 biased;
@@ -245,21 +247,20 @@ impl Cutter {
         if self.batcher.batch.is_empty() {
             return Ok(());
         }
-        let batch = self.close_batch(Batcher::close_early);
+        let mut batch = self.batcher.close_early();
+        self.note_closed(&mut batch);
         let waits_from_ns = s3mq_clock::monotonic_ns();
         let sent = s3mq_seam::block_on(self.batches.send(batch)).map_err(|_| QueueClosed);
         self.held_up_ns += s3mq_clock::monotonic_ns() - waits_from_ns;
         sent
     }
 
-    /// Closes the batch, stamps it with the current time, and returns it.
-    fn close_batch(&mut self, close: fn(&mut Batcher) -> Batch) -> Batch {
-        let mut closed = close(&mut self.batcher);
+    /// Counts a batch that was closed just now, and stamps it with the current time.
+    fn note_closed(&mut self, closed: &mut Batch) {
         closed.sealed_at(self.anchor.now_us());
         // A batch may fill up partway through the messages of one tick. The remaining messages go
         // into the new batch, and keep the same hand-over time.
         self.batcher.batch.handed_over_at(self.handed_over_us);
         self.cut_batches += 1;
-        closed
     }
 }

@@ -20,7 +20,7 @@ use crate::table::access::Access;
 use crate::table::checkpoint::CheckpointOptions;
 
 /// How long a paced producer's closing waits for a checkpoint. Its table is usually deleted next.
-const CLOSING_PATIENCE: Duration = Duration::from_secs(2);
+const PACED_CLOSING_PATIENCE: Duration = Duration::from_secs(2);
 
 /// A callback that writes the checkpoint of a version outside the producer, and returns the
 /// requests that it sent. Its future may be cancelled.
@@ -74,7 +74,7 @@ impl ProducerBuilder {
             let access = Access::to_write(self.schema.as_ref());
             access.check(&table.lake, Some(&opened.protocol), Some(&opened.metadata))?;
             let cold_open = opened.took;
-            PacedProducer::new(self.start(table, CLOSING_PATIENCE), cold_open).await
+            PacedProducer::new(self.start(table, PACED_CLOSING_PATIENCE), cold_open).await
         })
     }
 
