@@ -306,7 +306,7 @@ impl Consumer {
         self.find_next().await;
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is
         // dropped.
-        if let Some(PendingEvent::Fetching(FetchTask { task, .. })) = &mut self.head {
+        while let Some(PendingEvent::Fetching(FetchTask { task, .. })) = &mut self.head {
             let since = *self.fetch_awaited_since.get_or_insert_with(Instant::now);
             let FetchedPart {
                 received,
@@ -318,13 +318,16 @@ impl Consumer {
             if let Some(download) = download {
                 self.read_ahead.delivered(download, since.elapsed());
             }
-            if let Received::Batch(batch) = &received {
+            if let Some(Received::Batch(batch)) = &received {
                 self.left_out.check(&self.lake, &layout, batch.nulls);
             }
             self.fetch_awaited_since = None;
             self.fetch_took = since.elapsed();
             self.head = rest.map(|rest| PendingEvent::Fetching(FetchTask::spawn(*rest)));
-            return Ok(LogEvent::Received(received));
+            if let Some(received) = received {
+                return Ok(LogEvent::Received(received));
+            }
+            self.find_next().await;
         }
         match self.head.take() {
             Some(PendingEvent::Ready(followed)) => followed,

@@ -51,6 +51,8 @@ pub(crate) struct FileFetch {
     pub next: Position,
     pub commit_sent_us: Option<i64>,
     pub committed_ms: Option<i64>,
+    /// Whether a RESTORE has added the file again.
+    pub is_restored: bool,
     pub discovered_us: i64,
     /// Whether the file is one of many that are fetched at once.
     pub is_backlog: bool,
@@ -69,7 +71,8 @@ pub(crate) struct FileFetch {
 
 /// The next part of a data file to deliver. If the file has more parts, `rest` produces them.
 pub(crate) struct FetchedPart {
-    pub received: Received,
+    /// `None` for a restored file that is gone.
+    pub received: Option<Received>,
     /// The columns that were read.
     pub layout: Arc<Layout>,
     /// The size and duration of the file's download. Only the file's first part has them.
@@ -439,7 +442,7 @@ impl FileFetch {
         let decoded_ahead = self.room.ahead_permit.take_if(|_| decoded.is_last);
         let rest = (!decoded.is_last).then(|| Box::new(self));
         FetchedPart {
-            received: Received::Batch(batch),
+            received: Some(Received::Batch(batch)),
             layout,
             download,
             rest,
@@ -448,7 +451,18 @@ impl FileFetch {
     }
 
     /// Reports the messages that were not delivered as lost.
-    fn lost(self, mut reason: String) -> Received {
+    fn lost(self, mut reason: String) -> Option<Received> {
+        // A restored file keeps its age, so retention may delete it while the RESTORE is still in
+        // the log. That is no loss, since an earlier version has offered its messages.
+        if self.is_restored && self.fetched_bytes.is_none() {
+            tracing::warn!(
+                "version {} of {} restores the data file {}, which has been deleted since",
+                self.next.version,
+                self.lake.describe(),
+                shortened(&self.add.path)
+            );
+            return None;
+        }
         // Only our own files have a checksum that shows damage.
         if self.fetched_bytes == Some(self.add.size) && !is_data_file(&self.add.path) {
             reason += "; it may be intact, so try another Parquet reader";
@@ -472,13 +486,13 @@ impl FileFetch {
         let rows = rows.map(|rows| rows.saturating_sub(delivered));
         let origin = origin.filter(|origin: &Origin| origin.rows <= MAX_ROWS);
         let origin = origin.map(|origin| origin.skip(self.rows_delivered));
-        Received::Lost(LostFile {
+        Some(Received::Lost(LostFile {
             version: self.next.version,
             position: self.next,
             path,
             rows,
             origin,
             reason,
-        })
+        }))
     }
 }

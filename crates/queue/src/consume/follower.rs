@@ -125,6 +125,7 @@ pub(super) struct SnapshotFiles {
 struct CommittedFile {
     add: Add,
     committed_ms: Option<i64>,
+    is_restored: bool,
 }
 
 /// The consumer has been dropped, so no item can be queued.
@@ -199,6 +200,7 @@ impl LogFollower {
         // files have no origin, so the numbers of the other files would seem to have gaps.
         let files = files.into_iter().map(|file| CommittedFile {
             committed_ms: file.add.origin.is_some().then_some(file.modified_ms),
+            is_restored: false,
             add: Add {
                 origin: None,
                 ..file.add
@@ -257,7 +259,11 @@ impl LogFollower {
         let files = entry
             .adds
             .into_iter()
-            .map(|add| CommittedFile { add, committed_ms })
+            .map(|add| CommittedFile {
+                add,
+                committed_ms,
+                is_restored: entry.is_restore,
+            })
             .collect();
         self.fetch(Position::of_version(version), files, entry.commit_sent_us)
             .await?;
@@ -285,7 +291,8 @@ impl LogFollower {
         commit_sent_us: Option<i64>,
     ) -> SendResult {
         let discovered_us = self.anchor.now_us();
-        for (file, CommittedFile { add, committed_ms }) in (first.file..).zip(files) {
+        for (file, committed) in (first.file..).zip(files) {
+            let add = committed.add;
             let next = Position { file, ..first };
             if !self.wants(next) {
                 continue;
@@ -312,7 +319,8 @@ impl LogFollower {
                 next,
                 layout,
                 commit_sent_us,
-                committed_ms,
+                committed_ms: committed.committed_ms,
+                is_restored: committed.is_restored,
                 discovered_us,
                 is_backlog: self.tail.is_behind() || file >= MANY_FILES,
                 room,

@@ -129,6 +129,32 @@ fn another_client_has_restored_the_files_that_are_merged() {
 }
 
 #[test]
+fn a_restored_file_expires_before_the_subscription_reads_the_restore() {
+    let cron = Cron {
+        pause: DAY,
+        rounds: 14,
+    };
+    let days = |count: u32| count * 86_400;
+    let mut history = history([
+        at(0, one_message()),
+        at(5, Role::Workers(vec![Worker::default()])),
+        at(20, Role::Cron(cron)),
+        at(days(1), one_message()),
+        at(days(1) + 5, Role::Workers(vec![Worker::default()])),
+        at(days(2), Role::OtherClient(Operation::DeleteAndRestore)),
+    ]);
+    history.ignores_removes = true;
+    history.keeps_unacknowledged = true;
+    history.retention = 7 * DAY;
+    history.deleted_file_retention = HOUR;
+
+    let record = assert_promises_hold(&history);
+
+    let mut warnings = record.warnings.iter();
+    assert!(warnings.any(|warning| warning.text.contains("has been deleted since")));
+}
+
+#[test]
 fn a_merged_file_has_large_messages_among_small_ones() {
     let producer = Producer {
         bursts: Bursts::Count(110),

@@ -206,6 +206,7 @@ impl Poller {
             }
             add.origin = add.whole_origin();
             files.push(FileFetch {
+                is_restored: false,
                 lake: self.lake.clone(),
                 anchor: self.options.anchor.clone(),
                 next: Position {

@@ -33,7 +33,7 @@ pub(super) async fn read(file: FileFetch) -> Result<Vec<Received>, CoreError> {
     let mut rest = Some(Box::new(file));
     while let Some(fetch) = rest {
         let part = fetch.run().await?;
-        items.push(part.received);
+        items.extend(part.received);
         rest = part.rest;
     }
     Ok(items)
