@@ -1,5 +1,7 @@
 //! How a committer reads the entries of other writers, up to the first version that is free.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use s3mq_clock::BootInstant;
@@ -18,6 +20,9 @@ use crate::table::proposal::{Fixed, Proposal};
 /// A producer that reads this many versions in a row has a backlog, and isn't just competing with
 /// other producers.
 const BACKLOG_VERSIONS: u64 = 64;
+/// After a GET that took this long, the most entries are requested at once. With small rounds, such
+/// a reader would fall ever further behind a group whose leader needs no reads.
+const SLOW_READ: Duration = Duration::from_millis(500);
 
 impl Committer {
     /// Reads other writers' commits, so that the next PUT is for the first version that isn't known
@@ -118,6 +123,9 @@ impl Committer {
                 }
                 backlog_begins_at = self.next + BACKLOG_VERSIONS;
             }
+            if self.are_reads_slow {
+                at_once = MAX_READS_AT_ONCE;
+            }
             let requested_at = BootInstant::now();
             let lake = self.lake.clone();
             let entries = stream::iter(self.next..self.next + at_once)
@@ -125,6 +133,7 @@ impl Committer {
             let mut entries = entries.buffered(at_once as usize);
             // The remaining GETs are cancelled on return, and their errors ignored.
             while let Some(polled) = entries.try_next().await? {
+                self.are_reads_slow = requested_at.elapsed() >= SLOW_READ;
                 // The entry may be missing even after a PUT was answered with "exists", because a
                 // store may answer 409 without having an object.
                 let Some(bytes) = polled.bytes else {

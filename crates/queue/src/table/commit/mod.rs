@@ -107,6 +107,8 @@ pub(crate) struct Committer {
     mean_rival_versions: f64,
     /// How many versions of other writers were read since our last commit.
     rival_versions: u32,
+    /// Whether the latest GET of an entry took so long that others have committed much meanwhile.
+    are_reads_slow: bool,
     /// Number of PUTs that lost their version to another writer since our last commit.
     pub(crate) lost_puts: u32,
     /// Collects the entries that are written and read, for the next checkpoint.
@@ -151,6 +153,7 @@ impl Committer {
             timeout,
             mean_rival_versions: 0.0,
             rival_versions: 0,
+            are_reads_slow: false,
             lost_puts: 0,
             recent_entries: None,
             turns: Turns::new(),
