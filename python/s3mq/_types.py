@@ -135,7 +135,8 @@ class SubscriptionOptions(ConsumerOptions, total=False):
         limit). A message that crashes its consumers can take four crashes, even with a lower limit.
     ack_interval: the longest time between two saves of acknowledgements (default: 1 s), and at most a third of the
         lease.
-    lease: how long the messages of a crashed or frozen consumer stay reserved for it (default: 3 s).
+    lease: how long the messages of a crashed or frozen consumer stay reserved for it (default: a tenth
+        of the time since its last message, from 3 s to 45 s).
     """
 
     type: SubscriptionType | None

@@ -193,7 +193,8 @@ impl Setting {
                 stored("subscription.subscription_type", Unit::None).fixed("exclusive")
             }
             Self::AckIntervalMs => stored("subscription.ack_interval_ms", Ms).fixed("1000"),
-            Self::LeaseSeconds => stored("subscription.lease_seconds", Seconds).fixed("3"),
+            Self::LeaseSeconds => stored("subscription.lease_seconds", Seconds)
+                .worked_out("a tenth of the time since the consumer's last message, from 3 to 45"),
             Self::ReceiverQueueSize => {
                 stored("subscription.receiver_queue_size", Count).fixed("1000")
             }

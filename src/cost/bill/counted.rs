@@ -79,7 +79,7 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
 
     let consumers = info.spec.topic.consumers;
     if let Some(subscription) = info.spec.subscribed().first() {
-        let requests = subscription.requests_a_second(consumers);
+        let requests = subscription.requests_a_second(consumers, Duration::MAX);
         cost = cost.with_subscription(prices, requests.map(|count| count / f64::from(consumers)));
     }
 

@@ -9,6 +9,8 @@ pub(super) mod doubt;
 pub(super) mod monthly;
 pub(super) mod saving;
 
+use std::time::Duration;
+
 use super::time::MONTH_SECONDS;
 use super::{Deployment, Stored, Traffic};
 use crate::base::units::{Rate, Seconds};
@@ -92,7 +94,7 @@ impl Deployment {
     /// The bill for the `traffic` of a rate.
     pub(crate) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);
-        let idle_kms_calls = self.idle_subscription_load();
+        let idle_kms_calls = self.subscription_load_after(Duration::MAX);
         let idle_usd_per_month = self.usd_per_month(self.idle_load(), idle_kms_calls);
         Bill {
             usd_per_month: parts.total(),
@@ -175,16 +177,6 @@ impl Deployment {
         (self.tariff.prices.usd_per_second(requests) + kms_usd) * MONTH_SECONDS
     }
 
-    /// The requests a second of all subscriptions while nothing is sent. They have no
-    /// acknowledgements to save then, and only renew their leases.
-    fn idle_subscription_load(&self) -> Load {
-        let mut idle = self.clone();
-        if let Some(subscription) = &mut idle.subscription {
-            subscription.settings.ack_interval = subscription.settings.lease;
-        }
-        idle.subscription_load()
-    }
-
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
         let lists = match self.client {
@@ -198,7 +190,7 @@ impl Deployment {
             lists,
             ..Load::default()
         };
-        polls + self.idle_subscription_load()
+        polls + self.subscription_load_after(Duration::MAX)
     }
 
     /// The checkpoints that the store holds after a full retention period, or after a month if no

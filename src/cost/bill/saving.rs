@@ -125,7 +125,11 @@ impl Deployment {
     fn changes(&self, rate: Rate, spare_seconds: Option<f64>) -> impl Iterator<Item = Change> {
         let mut changes = Vec::new();
         if let Some(subscription) = &self.subscription {
-            let lease = subscription.settings.lease.max(KAFKA_LEASE);
+            let lease = subscription
+                .settings
+                .lease
+                .unwrap_or_default()
+                .max(KAFKA_LEASE);
             let ack_interval = subscription.settings.ack_interval.max(KAFKA_ACK_INTERVAL);
             changes.push(Change::KafkaTiming {
                 lease_seconds: lease.as_secs(),
@@ -179,7 +183,7 @@ impl Deployment {
         match change {
             Change::KafkaTiming { .. } => {
                 let settings = &mut changed.subscription.as_mut()?.settings;
-                settings.lease = settings.lease.max(KAFKA_LEASE);
+                settings.lease = settings.lease.max(Some(KAFKA_LEASE));
                 settings.ack_interval = settings.ack_interval.max(KAFKA_ACK_INTERVAL);
             }
             Change::GroupCommit => changed.group_commit = GroupCommit::On,

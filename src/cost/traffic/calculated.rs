@@ -59,7 +59,7 @@ impl Deployment {
                 gets: entry_reads.consumers,
                 ..Load::default()
             },
-            subscriptions: self.subscription_load(),
+            subscriptions: self.subscription_load(messages),
         };
         Traffic {
             loads,

@@ -217,13 +217,32 @@ impl Deployment {
         self.all_followers() / self.idle_pause.as_secs_f64()
     }
 
-    /// The requests a second that read and save the state of all subscriptions.
-    pub(crate) fn subscription_load(&self) -> Load {
+    /// The mean requests a second that read and save the state of all subscriptions, at this many
+    /// `messages` a second.
+    pub(crate) fn subscription_load(&self, messages: f64) -> Load {
+        const SAMPLES: u32 = 50;
+        let mean_gap_seconds = f64::from(self.tables) / messages;
+        let mut sum = Load::default();
+        for sample in 0..SAMPLES {
+            // These are evenly spaced quantiles of the time since the last message.
+            let share = (f64::from(sample) + 0.5) / f64::from(SAMPLES);
+            let gaps = match self.arrival {
+                Arrival::Poisson => -(1.0 - share).ln(),
+                Arrival::Uniform | Arrival::Burst => share,
+            };
+            let rest = Duration::try_from_secs_f64(gaps * mean_gap_seconds);
+            sum = sum + self.subscription_load_after(rest.unwrap_or(Duration::MAX));
+        }
+        sum * f64::from(SAMPLES).recip()
+    }
+
+    /// The requests a second of all subscriptions, if the last message came `rest` ago.
+    pub(crate) fn subscription_load_after(&self, rest: Duration) -> Load {
         let Some(subscription) = &self.subscription else {
             return Load::default();
         };
         let consumers = subscription.consumers_per_table;
-        let [puts, gets, lists] = subscription.settings.requests_a_second(consumers);
+        let [puts, gets, lists] = subscription.settings.requests_a_second(consumers, rest);
         let load = Load {
             puts,
             gets,

@@ -96,7 +96,41 @@ pub(crate) struct SubscriptionArgs {
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
     #[arg(long, setting = Setting::LeaseSeconds)]
+    #[serde(
+        flatten,
+        serialize_with = "write_lease",
+        deserialize_with = "read_lease"
+    )]
+    #[schemars(with = "StoredLease")]
+    lease_seconds: Option<Seconds>,
+}
+
+/// A subscription's lease, as results store it.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct StoredLease {
+    /// How long the messages of a crashed or frozen consumer stay reserved for it while messages
+    /// come.
     lease_seconds: Seconds,
+    /// Whether `lease_seconds` was given although it has its default value. A given lease doesn't
+    /// grow while no message comes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    names_default_lease: bool,
+}
+
+const SHORTEST_DEFAULT_LEASE: Seconds = Seconds::whole(3);
+
+fn write_lease<S: Serializer>(given: &Option<Seconds>, serializer: S) -> Result<S::Ok, S::Error> {
+    let stored = StoredLease {
+        lease_seconds: given.unwrap_or(SHORTEST_DEFAULT_LEASE),
+        names_default_lease: *given == Some(SHORTEST_DEFAULT_LEASE),
+    };
+    stored.serialize(serializer)
+}
+
+fn read_lease<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Seconds>, D::Error> {
+    let stored = StoredLease::deserialize(deserializer)?;
+    let is_given = stored.names_default_lease || stored.lease_seconds != SHORTEST_DEFAULT_LEASE;
+    Ok(is_given.then_some(stored.lease_seconds))
 }
 
 /// The names of the subscriptions, as results store them.
@@ -162,7 +196,7 @@ fn parse_share(text: &str) -> Result<f64, String> {
 pub(crate) struct Subscribed {
     pub name: SubscriptionName,
     pub subscription_type: SubscriptionType,
-    pub lease: Duration,
+    pub lease: Option<Duration>,
     pub ack_interval: Duration,
     pub nack_delay: Duration,
     pub ack_timeout: Option<Duration>,
@@ -182,10 +216,24 @@ impl Subscribed {
         super::defaults::<SubscriptionArgs>().named(&self.name)
     }
 
-    /// The PUTs, GETs and LISTs a second with which this many consumers keep their state.
-    pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
+    /// The lease of a consumer that has had no message for this long.
+    pub(crate) fn lease_after(&self, rest: Duration) -> Duration {
+        self.lease
+            .unwrap_or_else(|| SubscriptionType::default_lease(rest))
+    }
+
+    /// The PUTs, GETs and LISTs a second with which this many consumers keep their state, if the
+    /// last message came `rest` ago.
+    pub(crate) fn requests_a_second(&self, consumers: u16, rest: Duration) -> [f64; 3] {
+        let lease = self.lease_after(rest);
+        // Once the acknowledgements are saved, only the renewals remain.
+        let save_interval = if rest < self.ack_interval {
+            self.ack_interval
+        } else {
+            lease
+        };
         self.subscription_type
-            .requests_a_second(consumers, self.lease, self.ack_interval)
+            .requests_a_second(consumers, lease, save_interval)
     }
 }
 
@@ -204,7 +252,7 @@ impl SubscriptionArgs {
         Subscribed {
             name: name.clone(),
             subscription_type: self.subscription_type,
-            lease: self.lease_seconds.as_duration(),
+            lease: self.lease_seconds.map(Seconds::as_duration),
             ack_interval: Duration::from_millis(self.ack_interval_ms),
             nack_delay: Duration::from_millis(self.nack_delay_ms),
             ack_timeout,

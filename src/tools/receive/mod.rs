@@ -93,7 +93,7 @@ pub(crate) struct ReceiveOptions {
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
     #[arg(long, setting = Setting::LeaseSeconds)]
-    lease_seconds: Seconds,
+    lease_seconds: Option<Seconds>,
 
     /// Longest time between two saves of acknowledgements; never more than a third of
     /// --lease-seconds
@@ -328,8 +328,10 @@ impl Receiver<'_> {
             .initial_inflight_bytes(INFLIGHT_BYTES)
             .skip_change_commits(options.skip_change_commits)
             .ignore_removes(options.ignore_removes)
-            .lease(options.lease_seconds.as_duration())
             .ack_interval(Duration::from_millis(options.ack_interval_ms));
+        if let Some(lease) = options.lease_seconds {
+            builder = builder.lease(lease.as_duration());
+        }
         if let Some(subscription_type) = options.subscription_type {
             builder = builder.subscription_type(subscription_type);
         }

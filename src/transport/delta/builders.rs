@@ -77,11 +77,13 @@ pub(super) fn subscription(
 ) -> SubscriptionBuilder {
     let mut builder = builder
         .subscription_type(subscribed.subscription_type)
-        .lease(subscribed.lease)
         .ack_interval(subscribed.ack_interval)
         .nack_delay(subscribed.nack_delay)
         .max_ack_holes(subscribed.max_ack_holes)
         .max_delivery(subscribed.max_entries, subscribed.max_read_bytes);
+    if let Some(lease) = subscribed.lease {
+        builder = builder.lease(lease);
+    }
     if let Some(timeout) = subscribed.ack_timeout {
         builder = builder.ack_timeout(timeout);
     }

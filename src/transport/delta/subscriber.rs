@@ -70,7 +70,7 @@ impl Subscriber {
         mut report: impl FnMut(Event),
     ) -> Result<Self, Error> {
         let mut link = Link::begin(queue, table);
-        let lease = subscribed.lease;
+        let lease = subscribed.lease_after(Duration::ZERO);
         let found_held = Notify::new();
         let mut is_standby = false;
 

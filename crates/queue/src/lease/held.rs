@@ -25,7 +25,19 @@ const LAST_TRY: Duration = Duration::from_secs(2);
 impl<T: LeaseState> Taken<T> {
     /// Renews the lease from now on, in a task. The task calls `state` at the interval `every`, and
     /// saves the result if it has changed.
-    pub(crate) fn keep(mut self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
+    pub(crate) fn keep(self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
+        let duration = self.record.duration();
+        self.keep_for(move || duration, every, state)
+    }
+
+    /// Like [`Self::keep`], for a lease whose `duration` changes. A shorter duration is saved like a
+    /// change of the state, and a longer one with the next renewal.
+    pub(crate) fn keep_for(
+        mut self,
+        duration: impl Fn() -> Duration + Send + 'static,
+        every: Duration,
+        state: impl Fn() -> T + Send + 'static,
+    ) -> Lease {
         self.guard.held = None;
         tracing::debug!(
             key = %self.object.key,
@@ -51,7 +63,7 @@ impl<T: LeaseState> Taken<T> {
             version: self.version,
             status: status.clone(),
         };
-        s3mq_seam::spawn(renewer.run(every, state, requested));
+        s3mq_seam::spawn(renewer.run(duration, every, state, requested));
         Lease {
             key,
             generation,
@@ -75,13 +87,14 @@ impl<T: LeaseState> Renewer<T> {
     /// Renews the lease until it is given back, abandoned or taken over.
     async fn run(
         mut self,
+        duration: impl Fn() -> Duration + Send,
         every: Duration,
         state: impl Fn() -> T + Send,
         mut requested: mpsc::UnboundedReceiver<Request>,
     ) {
-        let duration = self.record.duration();
-        let every = every.min(duration / RENEWALS);
-        let mut due = Instant::now() + duration / RENEWALS;
+        let first_pause = self.record.duration() / RENEWALS;
+        let every = every.min(first_pause);
+        let mut due = Instant::now() + first_pause;
         loop {
             let mut request = tokio::select! {
                 biased;
@@ -113,13 +126,15 @@ impl<T: LeaseState> Renewer<T> {
             }
             let mut next = Record {
                 renewal: self.record.renewal + 1,
+                duration_ms: duration().as_millis() as u64,
                 state: state(),
                 ..self.record.clone()
             };
             if is_released {
                 next.holder = None;
             }
-            let is_due = !answers.is_empty() || Instant::now() >= due;
+            let is_shorter = next.duration_ms < self.record.duration_ms;
+            let is_due = !answers.is_empty() || is_shorter || Instant::now() >= due;
             if !is_due && next.state == self.record.state {
                 continue;
             }
@@ -132,7 +147,7 @@ impl<T: LeaseState> Renewer<T> {
             }
 
             let pause = if written.is_ok() {
-                duration / RENEWALS
+                self.record.duration() / RENEWALS
             } else {
                 // Retry soon: after an outage, a process that finds the lease expired waits only
                 // briefly for its renewal.
@@ -164,6 +179,9 @@ impl<T: LeaseState> Renewer<T> {
         // If the lease has expired, check that its object still exists. It may have been deleted,
         // and on some stores the conditional PUT would recreate it.
         let has_run_out = sent_ns >= status.ends_ns.load(SeqCst);
+        // Others may go by a shorter duration as soon as the store has it, even if no answer comes.
+        let next_end_ns = sent_ns + next.duration().as_nanos() as u64;
+        status.ends_ns.fetch_min(next_end_ns, SeqCst);
         let is_gone = has_run_out && matches!(object.read().await, Ok(None));
         let outcome = if is_gone {
             Ok(WriteOutcome::deleted(&self.record))

@@ -129,10 +129,11 @@ impl SubscriptionBuilder {
         self
     }
 
-    /// How long the messages of a crashed or frozen consumer stay reserved for it; 3 s by default,
-    /// 100 ms at least.
+    /// How long the messages of a crashed or frozen consumer stay reserved for it; 100 ms at least.
+    /// By default, that is a tenth of the time since the consumer's last message, from 3 s to 45 s.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.options.lease = lease;
+        self.options.longest_lease = lease;
         self
     }
 

@@ -84,6 +84,8 @@ pub(crate) struct SubscriptionOptions {
     pub consumer: ConsumerOptions,
     /// How long the messages of a crashed or frozen consumer stay reserved for it.
     pub lease: Duration,
+    /// The lease grows up to this length while no message comes.
+    pub longest_lease: Duration,
     /// The longest time between two saves of acknowledgements; never more than a third of `lease`.
     pub ack_interval: Duration,
     /// The delay before refused messages are redelivered.
@@ -108,6 +110,7 @@ impl Default for SubscriptionOptions {
             subscription_type: SubscriptionType::default(),
             consumer: ConsumerOptions::default(),
             lease: Duration::from_secs(3),
+            longest_lease: Duration::from_secs(45),
             ack_interval: Duration::from_secs(1),
             nack_delay: Duration::from_secs(1),
             max_backoff: None,

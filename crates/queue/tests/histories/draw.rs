@@ -8,7 +8,7 @@ use std::time::Duration;
 use rand::prelude::*;
 use s3mq_queue::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
 use s3mq_queue::{CloseReason, StartAt};
-use s3mq_testkit::bucket::{Effect, Fault, Of};
+use s3mq_testkit::bucket::{Effect, Fault, Frozen, Of};
 
 use crate::history::*;
 
@@ -111,6 +111,49 @@ pub(crate) fn faulty_team(seed: u64) -> History {
     }
     History {
         seed,
+        processes,
+        ..History::default()
+    }
+}
+
+/// Workers whose leases grow between rare messages. They freeze and end around the second message,
+/// which shortens the leases again, or at any renewal before it.
+pub(crate) fn resting_workers(seed: u64) -> History {
+    let mut draw = Draw::new(seed);
+    let rest = draw.time(35_000..500_000);
+    let mut troubles = BTreeMap::new();
+    // A worker delivers a refused message again from its memory, without a request.
+    let trouble = Trouble {
+        answer: Answer::NackAfter(draw.time(1_000..25_000)),
+        times: 1,
+    };
+    troubles.insert(draw.random.random_range(3..9), trouble);
+    let producer = Producer {
+        interval: 100 * MILLISECOND,
+        silence: rest,
+        bursts: Bursts::Count(2),
+        messages_per_burst: 3,
+        keys: 3,
+        troubles,
+        ..Producer::default()
+    };
+
+    let mut roles = vec![Role::Producer(producer)];
+    for _ in 0..draw.random.random_range(2..=3) {
+        let first = draw.resting_worker(rest);
+        roles.push(Role::Workers(vec![first, Worker::default()]));
+    }
+    let mut processes = Vec::new();
+    for role in roles {
+        processes.push(Process {
+            starts_at: draw.time(0..500),
+            round_trip: draw.time(1..100),
+            role,
+        });
+    }
+    History {
+        seed,
+        subscription_type: draw.one_of(&[Exclusive, Failover, Failover, Shared, KeyShared]),
         processes,
         ..History::default()
     }
@@ -394,6 +437,37 @@ impl Draw {
             ending: self.one_of(&self.endings.clone()),
             ..options
         }
+    }
+
+    fn resting_worker(&mut self, rest: Duration) -> Worker {
+        let freeze = Freeze {
+            point: self.one_of(&[
+                Frozen::Now,
+                Frozen::BeforeAPut,
+                Frozen::AfterAPut,
+                Frozen::AfterAPut,
+            ]),
+            begins_after: self.moment_of_a_change(rest),
+            length: self.time(500..60_000),
+        };
+        let mut lifetime = rest + 70 * SECOND;
+        if self.random.random_bool(0.3) {
+            lifetime = self.moment_of_a_change(rest);
+        }
+        Worker {
+            lifetime,
+            freeze: self.random.random_bool(0.6).then_some(freeze),
+            ending: self.one_of(&[Ending::Kill, Ending::Close(CloseReason::Finished)]),
+            ..Worker::default()
+        }
+    }
+
+    /// A time at which a lease grows, or at which the message after the `rest` shortens it.
+    fn moment_of_a_change(&mut self, rest: Duration) -> Duration {
+        if self.random.random_bool(0.3) {
+            return self.time(30_000..rest.as_millis() as u64);
+        }
+        rest - SECOND + self.time(0..3_500)
     }
 
     fn maintainer(&mut self) -> Maintainer {

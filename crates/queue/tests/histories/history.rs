@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use s3mq_queue::{CloseReason, StartAt, SubscriptionType};
-use s3mq_testkit::bucket::Fault;
+use s3mq_testkit::bucket::{Fault, Frozen};
 
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
@@ -149,7 +149,17 @@ pub(crate) struct Worker {
     pub max_redeliveries: Option<u32>,
     pub max_backoff: Option<Duration>,
     pub ack_timeout: Option<Duration>,
+    pub freeze: Option<Freeze>,
     pub ending: Ending,
+}
+
+/// A time in which a worker gets no answer from the store. Its handlers and timers go on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Freeze {
+    pub point: Frozen,
+    /// The time since the worker has started.
+    pub begins_after: Duration,
+    pub length: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -211,6 +221,8 @@ impl Process {
                 bursts: Bursts::Count(bursts),
                 ..
             }) => silence * bursts as u32,
+            // A worker may stand by for as long as it then lives.
+            Role::Workers(ref workers) => workers.iter().map(|worker| 2 * worker.lifetime).sum(),
             _ => Duration::ZERO,
         };
         self.starts_at + pauses
@@ -304,6 +316,7 @@ impl Default for Worker {
             max_redeliveries: None,
             max_backoff: None,
             ack_timeout: None,
+            freeze: None,
             ending: Ending::Close(CloseReason::Finished),
         }
     }

@@ -51,6 +51,14 @@ fn seeds_every_history_keeps_the_promises() {
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
+#[test]
+fn seeds_a_lease_that_changes_its_length_keeps_the_promises() {
+    // Each seed polls for minutes.
+    for seed in s3mq_testkit::seeds(0..30).step_by(4) {
+        known::assert_promises_hold(&draw::resting_workers(seed));
+    }
+}
+
 /// Leaves out each process without which the same promise is still broken.
 fn shrink(mut history: History, broken: &Broken) -> History {
     for index in (0..history.processes.len()).rev() {

@@ -351,8 +351,8 @@ pub(super) fn subscription_options(settings: &Subscribed) -> Vec<Code> {
     if settings.ack_interval != defaults.ack_interval {
         options.push(option("ack_interval", duration(settings.ack_interval)));
     }
-    if settings.lease != defaults.lease {
-        options.push(option("lease", duration(settings.lease)));
+    if let Some(lease) = settings.lease {
+        options.push(option("lease", duration(lease)));
     }
     if settings.nack_delay != defaults.nack_delay {
         options.push(option("nack_delay", duration(settings.nack_delay)));

@@ -77,8 +77,8 @@ fn send_command(info: &RunInfo, table: &TableSpec, message: &Message, table_flag
 pub(super) fn timing_flags(settings: &Subscribed) -> Vec<String> {
     let defaults = settings.with_defaults();
     let mut flags = Vec::new();
-    if settings.lease != defaults.lease {
-        flags.push(format!(" --lease-seconds {}", settings.lease.as_secs_f64()));
+    if let Some(lease) = settings.lease {
+        flags.push(format!(" --lease-seconds {}", lease.as_secs_f64()));
     }
     let ack_interval_ms = settings.ack_interval.as_millis();
     if ack_interval_ms != defaults.ack_interval.as_millis() {

@@ -40,7 +40,7 @@ fn leases_are_billed_apart_from_data() {
     finished.has_about("/bill/parts/data", 2.0 * PUT + 4.0 * GET, 0.1);
     finished.has_about("/bill/parts/commits", 2.0 * PUT, 0.02);
     finished.has("/bill/parts/finding_commits", 3.8 * GET..=30.0 * GET);
-    let [puts, gets, lists] = bench.info.spec.subscribed()[0].requests_a_second(2);
+    let [puts, gets, lists] = bench.info.spec.subscribed()[0].requests_a_second(2, Duration::ZERO);
     finished.has_about(
         "/bill/parts/subscriptions",
         (puts + lists) * PUT + gets * GET,
@@ -82,8 +82,10 @@ async fn idle_load(bench: &Bench) -> Load {
         let mut builder = queue
             .subscription("a")
             .subscription_type(subscribed.subscription_type)
-            .lease(subscribed.lease)
             .ack_interval(subscribed.ack_interval);
+        if let Some(lease) = subscribed.lease {
+            builder = builder.lease(lease);
+        }
         builder = match spec.table().unwrap().polling() {
             Poll::Adaptive { expected } => builder.commit_interval(expected),
             Poll::Fixed { interval } => builder.poll_interval(interval),
@@ -97,9 +99,10 @@ async fn idle_load(bench: &Bench) -> Load {
         });
     }
 
-    // The consumers settle during the first period, and only the second is measured.
+    // The default lease has its full length after eight minutes.
+    let settling_seconds = if subscribed.lease.is_some() { 120 } else { 480 };
+    sleep(Duration::from_secs(settling_seconds)).await;
     let period = Duration::from_secs(120);
-    sleep(period).await;
     let before = load_over(&queues, period);
     sleep(period).await;
     load_over(&queues, period).combine(before, |now, then| now - then)
@@ -124,6 +127,11 @@ fn check_idling(flags: &str) {
 #[test]
 fn idle_consumers_save_no_acknowledgements_and_a_standby_does_not_poll() {
     check_idling("--subscription-type failover --lease-seconds 45 --ack-interval-ms 5000");
+}
+
+#[test]
+fn an_idle_consumer_with_the_default_lease_costs_what_is_calculated() {
+    check_idling("--subscription-type failover");
 }
 
 #[test]

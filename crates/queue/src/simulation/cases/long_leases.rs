@@ -5,8 +5,10 @@ use tokio::sync::oneshot;
 use super::*;
 
 const SOON: Duration = Duration::from_secs(3);
+/// After this rest, the default lease has its full length.
+const LONG_REST: Duration = Duration::from_secs(480);
 
-/// A consumer with Kafka's timing that acknowledges all messages.
+/// A consumer that acknowledges all messages.
 struct Service {
     /// When each message came.
     received: Arc<Mutex<Vec<Instant>>>,
@@ -15,13 +17,22 @@ struct Service {
 }
 
 impl Service {
+    /// Starts with Kafka's timing.
     async fn start(world: &World) -> Self {
         let options = SubscriptionOptions {
-            subscription_type: world.subscription_type,
             lease: LONG_LEASE,
             ack_interval: 5 * SECOND,
             ..SubscriptionOptions::default()
         };
+        Self::start_with(world, options).await
+    }
+
+    async fn with_default_lease(world: &World) -> Self {
+        Self::start_with(world, SubscriptionOptions::default()).await
+    }
+
+    async fn start_with(world: &World, mut options: SubscriptionOptions) -> Self {
+        options.subscription_type = world.subscription_type;
         let (connection, lake) = table(&world.bucket).await;
         let bucket = world.bucket.clone();
         let (stop, mut stopped) = oneshot::channel();
@@ -139,7 +150,6 @@ fn consumers_that_start_together_all_get_messages_soon() {
     });
 }
 
-/// Consumers of earlier releases don't write the marker.
 #[test]
 #[ignore = "slow"]
 fn without_the_change_marker_a_new_member_is_found_within_a_lease() {
@@ -228,5 +238,97 @@ fn a_new_member_announces_itself_again_after_a_failure() {
             assert!(second.has_received());
             tokio::join!(first.close(), second.close());
         }
+    });
+}
+
+impl World {
+    /// Starts two consumers with the default lease, and leaves them without messages for a while.
+    async fn two_after_a_rest(&mut self, rest: Duration) -> [Service; 2] {
+        self.produce(Frozen::No).await;
+        let first = Service::with_default_lease(self).await;
+        sleep(SOON).await;
+        let second = Service::with_default_lease(self).await;
+        sleep(rest).await;
+        [first, second]
+    }
+
+    /// Kills a consumer, sends messages, and returns when the other consumer has got all of them.
+    async fn time_of_takeover(&mut self, killed: Service) -> Duration {
+        self.upset("a consumer is killed");
+        killed.task.abort();
+        let killed_at = Instant::now();
+        self.produce_batches(Frozen::No, 8, SECOND / 10).await;
+        sleep(2 * SECOND).await;
+        while !self.bucket.lock().ledger.missing().is_empty() {
+            assert!(killed_at.elapsed() < 4 * LONG_LEASE, "nobody takes over");
+            sleep(SECOND / 10).await;
+        }
+        let took = killed_at.elapsed();
+        println!("{}: a takeover in {took:?}", self.subscription_type);
+        took
+    }
+}
+
+#[test]
+fn the_default_lease_costs_little_after_a_rest_and_is_short_again_after_a_message() {
+    with_several(async |world| {
+        let [first, second] = world.two_after_a_rest(LONG_REST).await;
+        let [puts] = world.count(2 * LONG_LEASE, [": PUT "]).await;
+        // Each of at most three leases is renewed every 15 s.
+        assert!(puts <= 3 * 6, "{puts}");
+
+        world.produce_batches(Frozen::No, 8, SECOND / 10).await;
+        sleep(SECOND).await;
+        world.flows_within(SOON).await;
+        sleep(10 * SECOND).await;
+        assert!(world.time_of_takeover(first).await < 3 * SOON);
+        second.close().await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_short_rest_does_not_delay_a_takeover() {
+    with_several(async |world| {
+        let [first, second] = world.two_after_a_rest(25 * SECOND).await;
+        assert!(world.time_of_takeover(first).await < 3 * SOON);
+        second.close().await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn after_a_long_rest_a_killed_consumer_is_replaced_when_its_lease_ends() {
+    with_several(async |world| {
+        let [first, second] = world.two_after_a_rest(LONG_REST).await;
+        let took = world.time_of_takeover(first).await;
+        // The coordinator's successor still has to find the killed member's own lease expired.
+        let extra = if world.subscription_type.has_members() {
+            20 * SECOND
+        } else {
+            SOON
+        };
+        assert!(
+            (LONG_LEASE / 2..LONG_LEASE + extra).contains(&took),
+            "{took:?}"
+        );
+        second.close().await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn after_a_long_rest_joining_and_closing_are_as_quick_as_ever() {
+    with_several(async |world| {
+        let [first, second] = world.two_after_a_rest(LONG_REST).await;
+        let third = Service::with_default_lease(world).await;
+        sleep(SOON).await;
+        first.close().await;
+        second.close().await;
+        world.produce_batches(Frozen::No, 8, SECOND / 10).await;
+        sleep(SECOND).await;
+        world.flows_within(SOON - SECOND).await;
+        assert!(third.has_received());
+        third.close().await;
     });
 }

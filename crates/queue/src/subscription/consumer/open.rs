@@ -24,7 +24,7 @@ use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
 use crate::subscription::known_commit::{KnownCommit, ReadCommits};
-use crate::subscription::ownership::{Membership, SlotOwner};
+use crate::subscription::ownership::{LeaseTerm, Membership, SlotOwner};
 use crate::subscription::state::SubscriptionState;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::open::KnownTable;
@@ -140,13 +140,16 @@ impl Subscription {
             schedule.clone(),
             progress.clone(),
         );
-        let lease = taken.keep(options.ack_interval, state);
+        let term = Arc::new(LeaseTerm::new(&options, schedule.clone()));
+        let own_term = term.clone();
+        let lease = taken.keep_for(move || own_term.own(), options.ack_interval, state);
         let owner = Arc::new(SlotOwner {
             name,
             lake: lake.clone(),
             options,
             schedule,
             lease,
+            term,
             failure: Default::default(),
             changed: Notify::new(),
         });

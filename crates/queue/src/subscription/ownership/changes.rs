@@ -5,16 +5,16 @@
 //! After a change, members read the assignment every 100 ms at first, and then slow down to six
 //! times in each lease duration.
 //!
-//! The marker is only a hint, and consumers of earlier releases don't write it. In each lease
-//! duration, members still read the assignment six times, and the coordinator lists the members
-//! once.
+//! The marker is only a hint, whose write may be lost. In each lease duration, members still read
+//! the assignment six times, and the coordinator lists the members once.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::UpdateVersion;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::owner::SlotOwner;
+use super::{LeaseTerm, SlotOwner};
 use crate::lease::{LeaseObject, POLL};
 use crate::subscription::directory::change_marker;
 use crate::subscription::state::SubscriptionState;
@@ -32,7 +32,7 @@ const LISTINGS: u32 = 3;
 /// Decides when a member reads the assignment, and when the coordinator lists the members.
 pub(in crate::subscription) struct ChangeWatcher {
     marker: LeaseObject<SubscriptionState>,
-    lease: Duration,
+    term: Arc<LeaseTerm>,
     /// The version of the marker that this member last read or wrote.
     version: Option<UpdateVersion>,
     read_at: Instant,
@@ -49,7 +49,7 @@ impl ChangeWatcher {
         let now = Instant::now();
         Self {
             marker: change_marker(&owner.lake, &owner.name),
-            lease: owner.options.lease,
+            term: owner.term.clone(),
             version: None,
             read_at: now,
             changed_at: now,
@@ -107,11 +107,10 @@ impl ChangeWatcher {
                 self.members_changed();
             }
         }
-        let longest = if is_urgent {
-            POLL.min(self.lease / POLLS_PER_LEASE)
-        } else {
-            self.lease / POLLS_PER_LEASE
-        };
+        let mut longest = self.term.of_group() / POLLS_PER_LEASE;
+        if is_urgent {
+            longest = longest.min(POLL);
+        }
         let pause = (self.changed_at.elapsed() / BACKOFF)
             .max(MIN_PAUSE)
             .min(longest);
@@ -138,7 +137,7 @@ impl ChangeWatcher {
     }
 
     pub(super) fn is_listing_due(&self) -> bool {
-        self.listings_due > 0 || self.listed_at.elapsed() >= self.lease
+        self.listings_due > 0 || self.listed_at.elapsed() >= self.term.of_group()
     }
 
     pub(super) fn listed(&mut self) {

@@ -16,8 +16,6 @@ use super::owner::SlotOwner;
 use crate::consume::consumer::Consumer;
 use crate::error::CoreError;
 use crate::lease::{Lease, Taken, Watch};
-use crate::log::lake::Lake;
-use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::SubscriptionType;
 use crate::subscription::directory::{member_ids, member_object};
 use crate::subscription::known_commit::KnownCommit;
@@ -57,7 +55,8 @@ impl Coordinator {
     pub(super) fn new(taken: Taken<SubscriptionState>, owner: &SlotOwner) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let state = state_to_save(assignment.clone(), owner);
-        let lease = taken.keep(owner.options.lease, state);
+        let term = owner.term.clone();
+        let lease = taken.keep_for(move || term.of_group(), owner.options.lease, state);
         Self {
             lease: lease.released_on_drop(),
             assignment,
@@ -91,7 +90,7 @@ impl Coordinator {
             }
             changes.listed();
         }
-        let mut members = self.read_members(lake, name, &before, watches).await?;
+        let mut members = self.read_members(owner, &before, watches).await?;
         self.update_weights(&mut members);
         watches.retain(|id, _| members.contains_key(id));
 
@@ -148,15 +147,16 @@ impl Coordinator {
     /// whose leases have expired.
     async fn read_members(
         &mut self,
-        lake: &Lake,
-        name: &SubscriptionName,
+        owner: &SlotOwner,
         assignment: &SubscriptionState,
         watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<BTreeMap<Uuid, MemberState>, CoreError> {
+        let SlotOwner { lake, name, .. } = owner;
         let mut ids: BTreeSet<Uuid> = self.members.keys().copied().collect();
         ids.extend(assignment.members());
 
         let mut members = BTreeMap::new();
+        let mut shortest_lease = Duration::MAX;
         for id in ids {
             let object = member_object(lake, name, id);
             // A 404 may be wrong, so only a write proves that the owner of a slot is gone.
@@ -175,6 +175,9 @@ impl Coordinator {
             let watch = watches.entry(id).or_default();
             let mut is_gone = record.holder.is_none();
             let state = record.state.clone();
+            if !is_gone {
+                shortest_lease = shortest_lease.min(record.duration());
+            }
             if !is_gone
                 && watch.time_left(&object, &record, &version).await? == Some(Duration::ZERO)
             {
@@ -196,6 +199,7 @@ impl Coordinator {
                 },
             );
         }
+        owner.term.set_shortest_read(shortest_lease);
         Ok(members)
     }
 

@@ -31,13 +31,18 @@ use crate::lease::{POLL, RENEWALS, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::StoreError;
-use crate::subscription::SubscriptionType;
 use crate::subscription::directory::{cursor_object, holder, member_object};
 use crate::subscription::slot::Slot;
 use crate::subscription::state::SubscriptionState;
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 #[doc(hidden)]
 impl SubscriptionType {
+    /// The default lease of a consumer that has had no message for this long.
+    pub fn default_lease(rest: Duration) -> Duration {
+        SubscriptionOptions::default().lease_after(rest)
+    }
+
     /// The PUTs, GETs and LISTs a second that this many consumers send to keep the subscription's
     /// state, while messages are flowing. These rates don't depend on the number of messages.
     pub fn requests_a_second(
@@ -179,7 +184,7 @@ impl MemberTask {
                     // already retried, and a failing coordinator that went on would keep others
                     // from taking over.
                     if let Some(since) = failed_since
-                        && since.elapsed() >= self.shared.options.lease
+                        && since.elapsed() >= self.shared.term.of_group()
                     {
                         self.fail(error);
                         break;
@@ -336,6 +341,7 @@ impl MemberTask {
             self.watch = Watch::from_free_lease();
             return Ok(None);
         };
+        self.shared.term.set_shortest_read(record.duration());
         let time_left = self.watch.time_left(&object, &record, &version).await?;
         if time_left == Some(Duration::ZERO) {
             return Ok(None);

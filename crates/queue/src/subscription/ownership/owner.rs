@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::LeaseTerm;
 use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
@@ -25,6 +26,7 @@ pub(in crate::subscription) struct SlotOwner {
     /// Each write of the lease saves the schedule's cursors.
     pub schedule: Arc<Mutex<DeliverySchedule>>,
     pub lease: Lease,
+    pub term: Arc<LeaseTerm>,
     /// The error that ended this member's background task, if any.
     pub failure: OnceLock<CoreError>,
     /// Notified of acknowledgements, refusals, new slots, new permits and dropped receivers.

@@ -41,6 +41,7 @@ const PROMISES: &[(&str, Check)] = &[
     ("a reported loss is real", loss::reports),
     ("readers get messages in order", order::readers),
     ("workers get messages in order", order::first_deliveries),
+    ("a replaced worker gets no message", order::owners),
     ("a failure holds its key", order::failures),
     ("a message comes again only if it failed", attempts::repeats),
     ("attempts are counted", attempts::counts),

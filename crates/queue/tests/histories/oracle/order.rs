@@ -43,6 +43,27 @@ pub(super) fn first_deliveries(oracle: &Oracle<'_>) -> Checked {
     Ok(())
 }
 
+/// A sole consumer delivers nothing once its successor has begun, not even from its memory.
+pub(super) fn owners(oracle: &Oracle<'_>) -> Checked {
+    if oracle.history.subscription_type.has_members() {
+        return Ok(());
+    }
+    let mut replaced = Vec::new();
+    for [earlier, later] in oracle.record.deliveries.array_windows() {
+        if earlier.life != later.life {
+            replaced.push(earlier.life);
+        }
+        require!(
+            !replaced.contains(&later.life),
+            "w{} gets {:?} at {:?}",
+            later.life,
+            later.id,
+            later.at
+        );
+    }
+    Ok(())
+}
+
 /// Checks the messages of a consumer that has started at this moment.
 fn check_sequence(oracle: &Oracle<'_>, sequence: &[(Id, Position)], started: Moment) -> Checked {
     let record = oracle.record;

@@ -48,9 +48,8 @@ pub(super) fn free_messages(oracle: &Oracle<'_>) -> Checked {
     let record = oracle.record;
     let opening = oracle.subscription_opening();
     for silence in record.lives.iter().flat_map(|life| &life.silences) {
-        // Taking over from a killed coordinator takes two leases.
         let recently = silence.start.saturating_sub(6 * SECOND)..silence.end;
-        let is_disturbed = oracle.has_takeover_in(&recently)
+        let is_disturbed = oracle.has_takeover_in(silence)
             || oracle.has_outage_in(&recently)
             || oracle.may_isolate_in(silence)
             || record.has_cleanup_in(&(opening.start..silence.end));
@@ -132,7 +131,12 @@ impl Oracle<'_> {
 
     fn has_takeover_in(&self, span: &Range<Moment>) -> bool {
         let mut lives = self.record.lives.iter();
-        lives.any(|life| life.closed.is_none() && span.contains(&life.span.end))
+        lives.any(|life| {
+            let longest_lease = SubscriptionType::default_lease(life.span.end - life.span.start);
+            // Taking over from a killed coordinator takes two leases.
+            let takeover = life.span.end..life.span.end + 2 * longest_lease;
+            life.closed.is_none() && overlap(&takeover, span)
+        })
     }
 
     /// Whether a message may be waiting to be tried alone while a handler is busy. A message that

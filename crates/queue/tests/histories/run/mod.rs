@@ -46,6 +46,7 @@ struct World {
 struct Client {
     connection: Arc<Connection<Record>>,
     queue: Queue,
+    has_ended: Rc<Cell<bool>>,
 }
 
 /// Runs a history. Afterwards, a last worker takes what is left, and two readers read the table.
@@ -176,7 +177,11 @@ impl World {
         // The simulated network adds a millisecond of its own.
         connection.set_round_trip(round_trip - MILLISECOND);
         let queue = open_queue(&connection).await;
-        Client { connection, queue }
+        Client {
+            connection,
+            queue,
+            has_ended: Rc::default(),
+        }
     }
 
     async fn refuse_requests(&self, length: Duration) {
@@ -255,6 +260,7 @@ impl Client {
 impl Drop for Client {
     /// The process's tasks may live on, but none of their requests reaches the store.
     fn drop(&mut self) {
+        self.has_ended.set(true);
         self.connection.freeze(Frozen::Now);
     }
 }

@@ -7,10 +7,11 @@ use s3mq_queue::{
     CloseReason, Error, ErrorKind, MessageBatch, Queue, QueueSubscription, StartAt,
     SubscriptionBuilder,
 };
+use s3mq_testkit::bucket::Frozen;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{POLL_INTERVAL, World};
-use crate::history::{Answer, Ending, MILLISECOND, SECOND, Worker};
+use super::{Client, POLL_INTERVAL, World};
+use crate::history::{Answer, Ending, Freeze, MILLISECOND, SECOND, Worker};
 use crate::record::{Delivery, Id, Life, Moment, NEVER};
 
 pub(crate) const NACK_DELAY: Duration = Duration::from_millis(500);
@@ -20,7 +21,7 @@ const OPENING_PATIENCE: Duration = Duration::from_secs(15);
 /// A wait of this length is recorded as a silence.
 const SILENCE: Duration = Duration::from_secs(8);
 /// Longer than any backoff, and than the takeover from a killed coordinator.
-const DRAIN_PATIENCE: Duration = Duration::from_secs(60);
+const DRAIN_PATIENCE: Duration = Duration::from_secs(150);
 
 /// A worker while it runs.
 struct Running<'a> {
@@ -136,10 +137,13 @@ impl<'a> Running<'a> {
 
     async fn open_receive_and_end(&mut self, round_trip: Duration) -> Result<(), Error> {
         let client = self.world.connect(round_trip).await;
+        if let Some(freeze) = self.worker.freeze {
+            self.schedule_freeze(&client, freeze);
+        }
         // Only a kill doesn't wait for the subscription to open.
         let patience = match self.worker.ending {
             Ending::Kill => self.worker.lifetime,
-            _ => OPENING_PATIENCE,
+            _ => OPENING_PATIENCE.max(self.worker.lifetime),
         };
         let opening = self.builder(&client.queue).open();
         let Ok(opened) = timeout_at(Instant::now() + patience, opening).await else {
@@ -159,6 +163,27 @@ impl<'a> Running<'a> {
             self.world.record().lives[self.life].closed = Some(reason);
         }
         Ok(())
+    }
+
+    fn schedule_freeze(&self, client: &Client, freeze: Freeze) {
+        let begins_at = self.world.record().now() + freeze.begins_after;
+        self.world
+            .record()
+            .outages
+            .push(begins_at..begins_at + freeze.length);
+        let connection = client.connection.clone();
+        let has_ended = client.has_ended.clone();
+        tokio::task::spawn_local(async move {
+            for (pause, point) in [
+                (freeze.begins_after, freeze.point),
+                (freeze.length, Frozen::No),
+            ] {
+                sleep(pause).await;
+                if !has_ended.get() {
+                    connection.freeze(point);
+                }
+            }
+        });
     }
 
     fn builder(&self, queue: &Queue) -> SubscriptionBuilder {
