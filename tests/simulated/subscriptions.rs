@@ -198,3 +198,36 @@ fn a_slow_handler_is_not_blamed_on_the_store() {
         );
     }
 }
+
+#[s3mq_testkit::test]
+async fn stats_tells_dead_consumers_from_running_ones() {
+    let store = world::start(S3::default()).await;
+    store
+        .run("producer --lake-path t --rate max --messages 5")
+        .await
+        .exits(0);
+    let stats = async || {
+        let finished = store.run("stats --lake-path t --subscription a").await;
+        masked(
+            &finished.exits(0).stdout,
+            r"consumer \S+, process.*?(  | was|$|\n)",
+            "[CONSUMER]$1",
+        )
+    };
+    let consumer =
+        "consumer --lake-path t --subscription a --subscription-type shared --producers 2";
+    let mut consumers = [store.spawn(consumer), store.spawn(consumer)];
+    for consumer in &mut consumers {
+        consumer.wait_for_event("ready", |_| true).await;
+    }
+    sleep(Duration::from_secs(5)).await;
+    let running = stats().await;
+
+    drop(consumers);
+    sleep(Duration::from_secs(15)).await;
+
+    let dead = stats().await;
+    assert_eq!(running.matches("its lease has run out").count(), 0);
+    assert_eq!(dead.matches("its lease has run out").count(), 2);
+    snapshot!([running, dead]);
+}

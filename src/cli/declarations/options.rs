@@ -518,8 +518,8 @@ fn process() -> Vec<Declaration> {
     vec![
         process("no-preflight").only(Delta),
         process("metrics-listen")
-            .also(General, &[PIPES])
-            .without_variable_in(&[PIPES]),
+            .also(General, &[PIPES, STATS])
+            .without_variable_in(&[PIPES, STATS]),
         option("exit-on-stdin-eof", General, &[CHECKPOINT, MAINTAIN, SERVE]),
         file("config").summary(&[RUNS, CHECK], "Read options from a TOML file"),
         file("print-config"),

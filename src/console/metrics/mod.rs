@@ -44,6 +44,10 @@ pub(crate) struct MetricsArgs {
 }
 
 impl MetricsArgs {
+    pub(crate) fn is_given(&self) -> bool {
+        self.metrics_listen.is_some()
+    }
+
     /// Starts to serve the metrics of all clients that `queue` opens, if an address was given.
     pub(crate) fn serve(&self, queue: &Queue) -> Result<(), ListenError> {
         let Some(address) = self.metrics_listen else {

@@ -150,6 +150,31 @@ fn promtool_accepts_the_metrics_of_send_and_receive() {
 }
 
 #[test]
+fn stats_serves_the_backlog_of_a_subscription_without_consumers() {
+    let store = Store::start();
+    let send = || store.s3mq("send --lake-path t").stdin_of("a\nb\nc\n").run();
+    send().exits(0);
+    let receive = "receive --lake-path t --subscription s --count 1";
+    store.s3mq(receive).run().exits(0);
+    let series =
+        |name| format!("s3mq_subscription_{name}{{table=\"s3://s3mq/t\",subscription=\"s\"}}");
+
+    let (_stats, address) = serving(store.s3mq("stats --lake-path t --watch"));
+
+    let page = scrape_until(address, &series("backlog"), |count| count == 2.0);
+    assert!(
+        page.contains(&format!("{} 0\n", series("consumers"))),
+        "{page}"
+    );
+    assert!(
+        page.contains(&series("oldest_unacknowledged_seconds")),
+        "{page}"
+    );
+    send().exits(0);
+    scrape_until(address, &series("backlog"), |count| count == 5.0);
+}
+
+#[test]
 fn send_has_the_series_of_a_producer_before_its_first_message() {
     let store = Store::start();
     let address = free_address();

@@ -60,6 +60,13 @@ impl Seen {
     }
 }
 
+impl<T> Record<T> {
+    /// Whether the lease has a holder, and the store's timestamps don't prove that it has run out.
+    pub(crate) fn is_held(&self, version: &Version) -> bool {
+        self.holder.is_some() && version.age < self.duration() + DATE_TOLERANCE
+    }
+}
+
 impl Watch {
     /// A watch for a lease that nobody holds now. The next holder that it sees must have just taken
     /// the lease, and so counts as alive at once.

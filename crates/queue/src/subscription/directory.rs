@@ -14,11 +14,12 @@ use futures::TryStreamExt;
 use futures::future::{BoxFuture, try_join};
 use object_store::ObjectStore;
 use object_store::path::Path;
+use serde::Serialize;
 use uuid::Uuid;
 
 use super::state::SubscriptionState;
 use crate::error::CoreError;
-use crate::lease::{LeaseObject, Record};
+use crate::lease::{LeaseObject, Record, Version};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{
     CURSOR, DIRECTORY, MEMBERS, SubscriptionName, is_of_subscription, member_of,
@@ -155,22 +156,44 @@ pub(crate) fn list_subscriptions(
     })
 }
 
+/// What the store knows of one consumer.
+#[derive(Clone, Debug, PartialEq, Serialize, schemars::JsonSchema)]
+pub struct ConsumerLease {
+    /// Describes the consumer's process.
+    pub holder: String,
+    /// The seconds since the consumer last renewed its lease, by the store's clock.
+    pub last_heard_seconds: u64,
+    /// False if the lease ran out more than 10 s ago. The store's dates are too rough to tell sooner.
+    pub is_held: bool,
+}
+
+impl ConsumerLease {
+    /// `None` if the lease was released.
+    fn of(record: &Record<SubscriptionState>, version: &Version) -> Option<Self> {
+        Some(Self {
+            holder: record.holder.clone()?,
+            last_heard_seconds: version.age.as_secs(),
+            is_held: record.is_held(version),
+        })
+    }
+}
+
 /// A subscription's state, merged from its objects in the store.
 pub(super) struct SavedSubscription {
     pub state: SubscriptionState,
-    /// Who holds the lease of the cursor.
-    pub holder: Option<String>,
-    /// How many consumers there are besides the [unassigned ones](count_unassigned).
-    pub consumers: usize,
+    /// The lease of the cursor, unless it was released.
+    pub holder: Option<ConsumerLease>,
+    /// The consumers besides the [unassigned ones](unassigned_members).
+    pub consumers: Vec<ConsumerLease>,
 }
 
 /// Reads `cursor.json`. Fails if the subscription doesn't exist, or was deleted.
 async fn read_cursor(
     lake: &Lake,
     name: &SubscriptionName,
-) -> Result<Record<SubscriptionState>, CoreError> {
+) -> Result<(Record<SubscriptionState>, Version), CoreError> {
     match cursor_object(lake, name).read().await? {
-        Some((cursor, _)) if !cursor.state.is_deleted => Ok(cursor),
+        Some((cursor, version)) if !cursor.state.is_deleted => Ok((cursor, version)),
         _ => Err(CoreError::Missing {
             name: name.clone(),
             place: lake.describe(),
@@ -183,7 +206,7 @@ pub(super) async fn read(
     lake: &Lake,
     name: &SubscriptionName,
 ) -> Result<SavedSubscription, CoreError> {
-    let mut cursor = read_cursor(lake, name).await?;
+    let (mut cursor, mut version) = read_cursor(lake, name).await?;
     loop {
         let mut state = cursor.state.clone();
         let members = take_from_members(lake, name, &mut state).await?;
@@ -193,19 +216,21 @@ pub(super) async fn read(
         if let Some(members) = &members
             && !members.had_all_slots
         {
-            let newer = read_cursor(lake, name).await?;
+            let (newer, newer_version) = read_cursor(lake, name).await?;
             if newer.state.slots != cursor.state.slots {
                 cursor = newer;
+                version = newer_version;
                 continue;
             }
         }
+        let holder = ConsumerLease::of(&cursor, &version);
         let consumers = match members {
             Some(members) => members.consumers,
-            None => usize::from(cursor.holder.is_some()),
+            None => Vec::from_iter(holder.clone()),
         };
         return Ok(SavedSubscription {
             state,
-            holder: cursor.holder,
+            holder,
             consumers,
         });
     }
@@ -213,8 +238,8 @@ pub(super) async fn read(
 
 /// A summary of the member objects that [`take_from_members`] has read.
 pub(super) struct MemberSummary {
-    /// How many members hold their lease.
-    consumers: usize,
+    /// The members that haven't released their leases.
+    consumers: Vec<ConsumerLease>,
     had_all_slots: bool,
 }
 
@@ -229,10 +254,10 @@ pub(super) async fn take_from_members(
         return Ok(None);
     }
     let mut members = BTreeMap::new();
-    let mut consumers = 0;
+    let mut consumers = Vec::new();
     for id in state.members().collect::<BTreeSet<_>>() {
-        if let Some((record, _)) = member_object(lake, name, id).read().await? {
-            consumers += usize::from(record.holder.is_some());
+        if let Some((record, version)) = member_object(lake, name, id).read().await? {
+            consumers.extend(ConsumerLease::of(&record, &version));
             members.insert(id, record.state);
         }
     }
@@ -242,23 +267,24 @@ pub(super) async fn take_from_members(
     }))
 }
 
-/// How many members hold a lease although the assignment doesn't name them. Only a LIST finds them.
-pub(super) async fn count_unassigned(
+/// The members that have a lease although the assignment doesn't name them. Only a LIST finds them.
+pub(super) async fn unassigned_members(
     lake: &Lake,
     name: &SubscriptionName,
     assignment: &SubscriptionState,
-) -> Result<usize, CoreError> {
+) -> Result<Vec<ConsumerLease>, CoreError> {
     if !assignment.subscription_type.has_members() {
-        return Ok(0);
+        return Ok(Vec::new());
     }
     let listed = member_ids(lake, name, assignment).await?;
     let assigned = assignment.members().collect();
-    let mut count = 0;
+    let mut members = Vec::new();
     for &id in listed.difference(&assigned) {
-        let member = member_object(lake, name, id).read().await?;
-        count += usize::from(member.is_some_and(|(record, _)| record.holder.is_some()));
+        if let Some((record, version)) = member_object(lake, name, id).read().await? {
+            members.extend(ConsumerLease::of(&record, &version));
+        }
     }
-    Ok(count)
+    Ok(members)
 }
 
 /// The ids of all members that appear in a listing or in the assignment.

@@ -7,7 +7,7 @@ use super::SubscriptionType;
 use super::backlog::{BacklogCount, BacklogCounter};
 use super::binding::corrected_state;
 use super::cursor::Cursor;
-use super::directory::{SavedSubscription, check_markers, count_unassigned, read};
+use super::directory::{ConsumerLease, SavedSubscription, check_markers, read, unassigned_members};
 use super::known_commit::KnownCommit;
 use super::state::SubscriptionState;
 use crate::consume::position::Position;
@@ -40,10 +40,12 @@ pub struct SubscriptionStats {
     pub versions_behind: u64,
     /// Gaps between acknowledged messages.
     pub ack_holes: usize,
-    /// The consumer, or the coordinator if there are several.
+    /// The consumer, or the coordinator if there are several; `None` if its lease has run out.
     pub held_by: Option<String>,
-    /// How many consumers there are.
+    /// How many consumers hold their lease.
     pub consumers: usize,
+    /// The leases of all consumers that haven't closed.
+    pub leases: Vec<ConsumerLease>,
 }
 
 pub(crate) async fn subscription_stats(
@@ -93,7 +95,8 @@ impl SubscriptionMonitor {
     pub(crate) fn stats(&mut self) -> BoxFuture<'_, Result<SubscriptionStats, CoreError>> {
         Box::pin(async move {
             let mut saved = read(&self.lake, &self.name).await?;
-            saved.consumers += count_unassigned(&self.lake, &self.name, &saved.state).await?;
+            let unassigned = unassigned_members(&self.lake, &self.name, &saved.state).await?;
+            saved.consumers.extend(unassigned);
             let CountedState {
                 mut stats,
                 state,
@@ -150,6 +153,7 @@ impl SubscriptionMonitor {
             self.warn_if_lost(mark_delete_position, counted.first_version)
                 .await?;
         }
+        let holder = saved.holder.filter(|lease| lease.is_held);
         let stats = SubscriptionStats {
             name: self.name.clone(),
             subscription_type: state.subscription_type,
@@ -162,8 +166,9 @@ impl SubscriptionMonitor {
                 .next_version
                 .saturating_sub(mark_delete_position.version),
             ack_holes: cursors.values().map(Cursor::holes).sum(),
-            held_by: saved.holder,
-            consumers: saved.consumers,
+            held_by: holder.map(|lease| lease.holder),
+            consumers: saved.consumers.iter().filter(|lease| lease.is_held).count(),
+            leases: saved.consumers,
         };
         Ok(CountedState {
             stats,

@@ -8,6 +8,7 @@ mod tables;
 mod test_tables;
 
 pub use self::errors::Problem;
+pub use self::monitor::Monitor;
 pub use super::error::Loss;
 pub use super::producer::Unconfirmed;
 pub use super::producer_builder::MakeCheckpoint;

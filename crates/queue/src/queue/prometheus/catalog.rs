@@ -65,6 +65,12 @@ pub const BACKLOG: Metric = Metric {
     help: "Unacknowledged messages of the whole subscription",
 };
 
+pub const CONSUMERS: Metric = Metric {
+    name: "s3mq_subscription_consumers",
+    kind: Max,
+    help: "Consumers whose lease holds",
+};
+
 pub const ACKNOWLEDGED: Metric = Metric {
     name: "s3mq_subscription_acknowledged_total",
     kind: Total,

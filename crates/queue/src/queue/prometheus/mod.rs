@@ -18,6 +18,7 @@ use self::page::with_label;
 pub use self::page::{Metric, Page};
 use super::{ConsumerMetrics, ProducerMetrics, Queue, StoreMetrics};
 use crate::log::lake::Lake;
+use crate::subscription::SubscriptionStats;
 
 /// The metrics of these queues and of their producers and consumers, as one page for Prometheus,
 /// with the labels `table` and `subscription`. Serve it as `text/plain; version=0.0.4`.
@@ -51,6 +52,12 @@ impl Queue {
         let mut sources = self.registry.sources.lock();
         sources.ended.add(catalog::REJECTED, &labels, lines as f64);
     }
+
+    /// Shows these subscriptions on the page, in place of those of the previous call.
+    #[doc(hidden)]
+    pub fn show_in_metrics(&self, subscriptions: &[SubscriptionStats]) {
+        self.registry.sources.lock().observed = subscriptions.to_vec();
+    }
 }
 
 /// The sources of a queue's metrics. The queue shares this registry with its clones and its
@@ -70,6 +77,8 @@ struct Sources {
     serial: u64,
     /// The totals of the producers and consumers that were dropped.
     ended: Page,
+    /// The subscriptions that `s3mq stats` has read from the store.
+    observed: Vec<SubscriptionStats>,
 }
 
 /// A guard that keeps a producer or consumer in the metrics registry.
@@ -119,6 +128,9 @@ impl Registry {
             source(page);
         }
         page.add_totals(&sources.ended);
+        for stats in &sources.observed {
+            page.add_observed(&self.lake.describe(), stats);
+        }
     }
 }
 
@@ -162,6 +174,14 @@ impl Page {
             self.add(catalog::REQUESTS, &labels, row.attempts as f64);
             self.add(catalog::FAILED_REQUESTS, &labels, row.failed as f64);
         }
+    }
+
+    fn add_observed(&mut self, table: &str, stats: &SubscriptionStats) {
+        let labels = with_label(&table_label(table), "subscription", &stats.name.to_string());
+        let oldest_seconds = stats.oldest_unacknowledged_seconds.unwrap_or(0);
+        self.add(catalog::BACKLOG, &labels, stats.backlog as f64);
+        self.add(catalog::OLDEST, &labels, oldest_seconds as f64);
+        self.add(catalog::CONSUMERS, &labels, stats.consumers as f64);
     }
 
     pub(super) fn add_producer(&mut self, table: &str, producer: &ProducerMetrics) {
