@@ -23,7 +23,16 @@ fn seeds_joining_a_group_makes_no_fault_worse() {
                 continue;
             }
             let wait = longest_wait(&by_default, process);
-            let wait_alone = longest_wait(&alone, process);
+            let mut wait_alone = longest_wait(&alone, process);
+            // Among producers with one fault, one may win every race and starve the others. A group
+            // shares that wait out, so its members are held against the unlucky ones.
+            if has_fault(&history, process) {
+                for other in 0..history.processes.len() {
+                    if has_fault(&history, other) {
+                        wait_alone = wait_alone.max(longest_wait(&alone, other));
+                    }
+                }
+            }
             if by_default.denied_producers.contains(&process) {
                 failures.push(format!("p{process} fails only by default: {history}"));
             } else if wait > wait_alone + TIME_TO_NOTICE {
@@ -34,6 +43,10 @@ fn seeds_joining_a_group_makes_no_fault_worse() {
         }
     }
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+}
+
+fn has_fault(history: &History, process: usize) -> bool {
+    matches!(&history.processes[process].role, Role::Producer(producer) if producer.fault.is_some())
 }
 
 fn without_group_commit(history: &History) -> History {
