@@ -241,12 +241,7 @@ impl ResultSet {
     /// Labels and judges the arranged `sweeps`, which come from the experiments of `sets`.
     pub(crate) fn concluded(kind: Kind, mut sweeps: Vec<Sweep>, sets: &[&[Experiment]]) -> Self {
         let is_alone = sweeps.len() == 1;
-        // A bench refuses `--duration auto` for a client that ages, unless ours runs beside it.
-        let may_run_auto = !has_only_aging_client(&sweeps);
         for sweep in &mut sweeps {
-            for run in &mut sweep.rates {
-                run.may_run_auto &= may_run_auto;
-            }
             sweep.label = match kind {
                 Kind::Tuning => Some(sweep.info().commits_name()),
                 _ if is_alone => None,

@@ -51,9 +51,6 @@ pub(crate) struct Run {
     pub(crate) kafka_runs: Vec<KafkaRun>,
     /// Whether the answer gives costs in dollars, and not as requests and storage.
     pub(crate) shows_dollars: bool,
-    /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
-    /// out.
-    pub(crate) may_run_auto: bool,
 }
 
 impl Run {
@@ -89,8 +86,6 @@ impl Run {
             kafka_side: KafkaSide::new(&info).counted_in(&measured),
             kafka_runs: Vec::new(),
             shows_dollars: shows_dollars(&info, goals),
-            may_run_auto: !info.spec.timing.until_decided
-                && info.spec.topic.consumer_pause.is_none(),
             objective,
             asserted,
             info,

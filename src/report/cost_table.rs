@@ -100,11 +100,12 @@ fn request_notes(info: &RunInfo, runs: &[Run]) -> String {
             "with a call to KMS for each object that is written or read, at {usd} $/million\n"
         ));
     }
-    if runs.iter().any(|run| !run.measured.has_steady_state()) {
-        text.push_str(
-            "too few commits for a steady state, so the cost includes the run's start and end; \
-             raise --duration\n",
-        );
+    // The lowest rate needs the longest run.
+    if let Some(run) = runs.iter().find(|run| !run.measured.has_steady_state()) {
+        text.push_str(&format!(
+            "too few commits for a steady state, so the cost includes the run's start and end; {}\n",
+            run.advice_for_steady_bill()
+        ));
     }
 
     let has_notifications = runs

@@ -12,6 +12,9 @@ use super::result::{Outcome, StepReport, Verdict};
 use crate::base::units::grouped;
 use crate::spec::client::Client;
 
+/// A run of this many times its median latency can tell a steady latency from a growing backlog.
+const TOO_SHORT_FACTOR: f64 = 10.0;
+
 /// Why a rate isn't sustained, or why s3mq may have limited its figures. The variants are in the
 /// order of their rank.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema, EnumDiscriminants)]
@@ -226,7 +229,8 @@ impl fmt::Display for Cause {
             } => write!(
                 f,
                 "with a p50 of {p50_seconds:.1} s, a run of {run_seconds:.1} s doesn't show that \
-                 the rate is sustained; raise --duration"
+                 the rate is sustained; try --duration {:.0}s",
+                (TOO_SHORT_FACTOR * p50_seconds).ceil()
             ),
             Self::Undrained { processes } => write!(
                 f,

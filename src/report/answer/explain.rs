@@ -11,7 +11,7 @@ use super::short_run::ShortRun;
 use crate::base::amounts::latency;
 use crate::base::system::machine::MachineLoad;
 use crate::base::units::grouped;
-use crate::cost::{CostDoubt, PricedTraffic};
+use crate::cost::CostDoubt;
 use crate::judge::assessment::{Decision, Doubt, UndecidedReason};
 use crate::judge::contest::Contest;
 use crate::judge::run::Run;
@@ -239,9 +239,13 @@ impl Findings {
     /// Adds a finding for each alternative that might win a contest in a better run.
     pub(super) fn add_rivals(&mut self, subject: &Subject, contest: &Contest, sweeps: &[Sweep]) {
         let name = |index: usize| sweeps[index].label().unwrap_or_default();
-        if let Some(rival) = contest.rough_rival.map(name) {
+        if let Some(index) = contest.rough_rival
+            && let Some(run) = sweeps[index].run_at(contest.rate)
+        {
             let reason = format!(
-                "{rival} may be cheaper, but its run was too short for a steady cost; raise --duration"
+                "{} may be cheaper, but its run was too short for a steady cost; {}",
+                name(index),
+                run.advice_for_steady_bill()
             );
             self.reasons.add_about(subject.clone(), reason);
         }

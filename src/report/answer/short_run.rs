@@ -1,11 +1,15 @@
 //! Puts the doubts that a longer run would remove into one sentence.
 
+use crate::base::measure::values_to_support;
 use crate::cost::CostDoubt;
 use crate::judge::assessment::{Decision, Doubt};
 use crate::judge::run::Run;
 use crate::report::answer::marks::range;
 use crate::results::result::Outcome;
-use crate::spec::options::MAX_UNTIL_DECIDED;
+use crate::spec::usual_warmup_seconds;
+
+/// A percentile that needs a longer run than this to be told from its limit is at that limit.
+const MAX_SECONDS_NEAR_LIMIT: u64 = 7_200;
 
 /// The questions that a run was too short to answer.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,10 +23,8 @@ pub(super) struct ShortRun {
     /// What the answer calls the bill, if that is unreliable.
     rough_bill: Option<&'static str>,
     has_unknown_trend: bool,
-    /// The `--duration` that would give each confidence interval an upper bound.
-    suggested_seconds: Option<u64>,
-    /// Whether `--duration auto` is allowed, and could run long enough to tell pass from fail.
-    may_run_auto: bool,
+    /// The `--duration` that would answer all these questions.
+    needed_seconds: u64,
     /// Whether the run was interrupted, and its own `--duration` may have been enough.
     is_cut_short: bool,
 }
@@ -32,13 +34,14 @@ impl ShortRun {
     pub(super) fn new(run: &Run) -> Option<Self> {
         let assessment = &run.assessment;
         let is_undecided = assessment.decision() == Decision::Undecided;
-        // The advised duration must be longer than this run.
-        let measured_seconds =
-            run.measured.producer.sending_seconds.round() - run.info.spec.timing.warmup_seconds;
         let mut short = Self::default();
+        let mut measuring_seconds = 0.0_f64;
         for &doubt in &assessment.doubts {
-            match doubt {
-                Doubt::UnknownTrend => short.has_unknown_trend = true,
+            let seconds = match doubt {
+                Doubt::UnknownTrend => {
+                    short.has_unknown_trend = true;
+                    run.seconds_for_steady_state()
+                }
                 Doubt::NearLimit {
                     percentile,
                     low_us,
@@ -46,51 +49,55 @@ impl ShortRun {
                 } if is_undecided => {
                     short.near_limit = Some(percentile);
                     short.interval = Some(range(low_us, high_us));
+                    run.seconds_to_tell(percentile, low_us, high_us)
                 }
                 Doubt::Unbounded {
                     percentile,
                     needs_seconds,
                 } => {
-                    short.add_rough(
-                        Some(percentile),
-                        Some(run.duration_to_measure(needs_seconds.max(measured_seconds))),
-                    );
+                    short.add_rough(Some(percentile));
+                    needs_seconds
                 }
                 Doubt::TooFewMessages { percentile } if run.outcome() != Outcome::Collapsed => {
-                    short.add_rough(Some(percentile), None);
+                    short.add_rough(Some(percentile));
+                    values_to_support(percentile) / run.rate().per_second()
                 }
-                Doubt::Cost(CostDoubt::TooShort) if run.shows_dollars => {
-                    short.rough_bill = Some("the cost")
+                Doubt::Cost(CostDoubt::TooShort) => {
+                    let name = if run.shows_dollars {
+                        "the cost"
+                    } else {
+                        "the requests"
+                    };
+                    short.rough_bill = Some(name);
+                    run.seconds_for_steady_state()
                 }
-                Doubt::Cost(CostDoubt::TooShort) => short.rough_bill = Some("the requests"),
-                _ => {}
-            }
+                _ => continue,
+            };
+            measuring_seconds = measuring_seconds.max(seconds);
         }
         if short == Self::default() {
             return None;
         }
-        short.may_run_auto = run.may_run_auto && run.can_be_decided(MAX_UNTIL_DECIDED);
-        let needed_seconds = short.suggested_seconds.unwrap_or(0) as f64;
+        short.needed_seconds = run.duration_to_measure(measuring_seconds);
         short.is_cut_short = run.measured.producer.interrupted
-            && needed_seconds <= run.info.spec.timing.duration.as_f64();
+            && short.needed_seconds as f64 <= run.info.spec.timing.duration.as_f64();
         Some(short)
     }
 
-    fn add_rough(&mut self, percentile: Option<f64>, suggested_seconds: Option<u64>) {
+    fn add_rough(&mut self, percentile: Option<f64>) {
         if percentile > self.rough_percentile {
             self.rough_percentile = percentile;
         }
-        self.suggested_seconds = self.suggested_seconds.max(suggested_seconds);
     }
 
     /// Adds the open questions of another run.
     pub(super) fn merge(&mut self, other: &Self) {
         self.near_limit = self.near_limit.or(other.near_limit);
         self.interval = None;
-        self.add_rough(other.rough_percentile, other.suggested_seconds);
+        self.add_rough(other.rough_percentile);
         self.rough_bill = self.rough_bill.or(other.rough_bill);
         self.has_unknown_trend |= other.has_unknown_trend;
-        self.may_run_auto &= other.may_run_auto;
+        self.needed_seconds = self.needed_seconds.max(other.needed_seconds);
         self.is_cut_short &= other.is_cut_short;
     }
 
@@ -128,27 +135,72 @@ impl ShortRun {
         if self.is_cut_short {
             return "let it run to its end".to_owned();
         }
-        // Nobody can predict how long it takes to separate a percentile from its limit.
-        let seconds = self.suggested_seconds.filter(|_| self.near_limit.is_none());
-        match seconds {
-            Some(seconds) if seconds <= 120 => format!("try --duration {seconds}s"),
-            Some(seconds) => format!("try --duration {}m", seconds / 60),
-            None if self.may_run_auto && self.rough_bill.is_none() => {
-                "a bench with --duration auto can tell".to_owned()
-            }
-            None => "raise --duration".to_owned(),
+        if self.near_limit.is_some() && self.needed_seconds > MAX_SECONDS_NEAR_LIMIT {
+            return "it is so near that even two hours may not tell, so choose settings with more \
+                    room"
+                .to_owned();
         }
+        try_duration(self.needed_seconds)
     }
 }
 
+fn try_duration(seconds: u64) -> String {
+    if seconds <= 120 {
+        return format!("try --duration {seconds}s");
+    }
+    format!("try --duration {}m", seconds / 60)
+}
+
 impl Run {
-    /// A round `--duration`, in seconds, that leaves `measured_seconds` after the warm-up.
-    fn duration_to_measure(&self, measured_seconds: f64) -> u64 {
-        // The default warm-up is a tenth of the run, and at most 30 s. A tenth of the run is a
-        // ninth of the measured time.
-        let default_warmup = (measured_seconds / 9.0).min(30.0);
+    /// Advises a `--duration` that gives a steady bill.
+    pub(crate) fn advice_for_steady_bill(&self) -> String {
+        try_duration(self.duration_to_measure(self.seconds_for_steady_state()))
+    }
+
+    fn measured_seconds(&self) -> f64 {
+        self.measured.producer.sending_seconds.round() - self.info.spec.timing.warmup_seconds
+    }
+
+    /// How long a run must measure for a bill and a trend, even if its producers compete.
+    fn seconds_for_steady_state(&self) -> f64 {
+        const FILES: f64 = 45.0;
+        const LEAST_SECONDS: f64 = 20.0;
+        let topic = &self.info.spec.topic;
+        let between_messages = f64::from(topic.producers) / self.rate().per_second();
+        let between_files = self.file_interval_seconds().max(between_messages);
+        let seconds = LEAST_SECONDS.max(FILES * between_files);
+        if self.measured.producer.interrupted {
+            return seconds;
+        }
+        seconds.max(2.0 * self.measured_seconds())
+    }
+
+    /// How long a run must measure until a percentile's confidence interval no longer reaches its
+    /// limit. The interval narrows with the square root of the time.
+    fn seconds_to_tell(&self, percentile: f64, low_us: u64, high_us: u64) -> f64 {
+        /// Allows for a longer run that measures a value somewhat nearer to the limit.
+        const RESERVE: f64 = 2.0;
+        let mut factor = 1.0_f64;
+        for limit in self.limits() {
+            if limit.percentile() == Some(percentile)
+                && let Some(max) = limit.max_seconds()
+                && let Some(value) = limit.limited_value(&self.measured)
+            {
+                let end_us = if value < max { high_us } else { low_us };
+                let width = (end_us as f64 / 1e6 / value).ln();
+                factor = factor.max((width / (max / value).ln()).powi(2));
+            }
+        }
+        (RESERVE * factor * self.measured_seconds()).min(86_400.0)
+    }
+
+    /// A round `--duration`, in seconds, that measures for this long, and for longer than this run.
+    fn duration_to_measure(&self, seconds: f64) -> u64 {
+        let measured = seconds.max(self.measured_seconds());
+        // The warm-up is a share of the whole run, and not of the time after it.
+        let default_warmup = usual_warmup_seconds(measured / 0.9);
         let warmup = self.info.spec.timing.warmup_seconds.max(default_warmup);
-        let seconds = (measured_seconds + warmup) as u64 + 1;
+        let seconds = (measured + warmup) as u64 + 1;
         if seconds > 120 {
             seconds.next_multiple_of(60)
         } else {

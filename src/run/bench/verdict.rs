@@ -411,7 +411,7 @@ mod tests {
         for (change, reason) in [
             (late, "95.0 % of the target"),
             (behind, "1.50 s behind"),
-            (slow, "raise --duration"),
+            (slow, "try --duration 110s"),
         ] {
             let mut run = Signs::healthy();
             change(&mut run);
