@@ -340,7 +340,7 @@ impl Assertion {
     }
 
     /// The measured value of the figure that this assertion limits from above.
-    pub(super) fn limited_value(&self, step: &StepReport) -> Option<f64> {
+    pub(crate) fn limited_value(&self, step: &StepReport) -> Option<f64> {
         self.upper_limit()?.figure.value(step).ok()
     }
 

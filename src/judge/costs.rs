@@ -187,8 +187,12 @@ impl Run {
     }
 
     /// By how many seconds the commit interval can grow within the objective; `None` if nothing
-    /// limits the latency. If a limited latency is unknown, the interval may not grow.
+    /// limits the latency. An interval may not grow if it was fitted, or if a limited latency is
+    /// unknown.
     fn spare_seconds(&self) -> Option<f64> {
+        if self.info.origin.fit.is_some() {
+            return Some(0.0);
+        }
         let mut spare_seconds = Vec::new();
         for condition in self.limits() {
             if let Some(limit) = condition.latency_limit() {

@@ -11,6 +11,7 @@ pub(crate) mod costs;
 pub(crate) mod currency;
 pub(crate) mod difference;
 pub(crate) mod figure;
+pub(crate) mod fit;
 pub(crate) mod floor;
 pub(crate) mod gates;
 pub(crate) mod lead;

@@ -62,6 +62,21 @@ pub(crate) struct RunOrigin {
     /// The options that the bench has varied, with their values in this sweep.
     #[serde(default, skip_serializing_if = "Variant::is_empty")]
     pub(crate) variant: Variant,
+    /// How `--commit-interval fit` has chosen the interval; absent if the user has given it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fit: Option<Fitted>,
+}
+
+/// What a fitted commit interval is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Fitted {
+    /// That of a trial, which measures the store.
+    Trial,
+    /// The longest at which the objective should be met.
+    Longest,
+    /// The shortest at which the store keeps up, since the objective seems out of its reach.
+    Shortest,
 }
 
 /// What the run was made on: the build, the store, and the machines.

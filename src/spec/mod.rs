@@ -55,6 +55,9 @@ pub(crate) struct Timing {
     /// `measured_seconds` were only limits. The producers' `sending_seconds` is its length.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) until_decided: bool,
+    /// With `until_decided`, no rate ended before this many seconds.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) least_seconds: f64,
     /// The warm-up, which is not measured. It is rounded up to whole commit intervals.
     #[serde(default, deserialize_with = "null_as_default")]
     #[schemars(with = "Option<f64>")]
@@ -71,12 +74,17 @@ pub(crate) struct Timing {
     pub(crate) percentiles: Percentiles,
 }
 
+fn is_zero(seconds: &f64) -> bool {
+    *seconds == 0.0
+}
+
 /// A run without an end, all of which is measured.
 impl Default for Timing {
     fn default() -> Self {
         Self {
             duration: Seconds::MAX,
             until_decided: false,
+            least_seconds: 0.0,
             warmup_seconds: 0.0,
             measured_seconds: f64::INFINITY,
             timeline_interval: Seconds::whole(1),

@@ -276,6 +276,7 @@ pub(crate) fn option_of_field(field: &str) -> Option<String> {
     }
     let setting = match field {
         "until_decided" => return Some(format!("--{} auto", Setting::Duration)),
+        "least_seconds" => Setting::Duration,
         "subscription.more_names" => Setting::Subscription,
         // These fields don't have the values that their options take.
         "hedging" | "rows" => return None,

@@ -20,6 +20,7 @@ mod config_file;
 mod credentials;
 mod decide;
 mod faults;
+mod fit;
 mod fleet;
 mod generated;
 mod interruption;

@@ -189,10 +189,16 @@ impl Sections {
     /// `tail_share` is the fraction of messages above the percentile: 0.01 for p99.
     fn seconds_for_upper_end(&self, tail_share: f64, messages: f64) -> f64 {
         let measured_seconds = self.span().max(self.interval_length).as_secs_f64();
-        let for_commits = MIN_COMMITS_BEYOND / tail_share * self.spacing.as_secs_f64();
+        let for_commits = self.seconds_for_commits(tail_share);
         let for_messages = MIN_MESSAGES_BEYOND / tail_share * measured_seconds / messages;
         let for_two_sections = 2.0 * self.interval_length.as_secs_f64();
         for_commits.max(for_messages).max(for_two_sections)
+    }
+
+    /// How long the commits take that an upper bound needs, if this share of the messages lies
+    /// above its percentile.
+    pub(crate) fn seconds_for_commits(&self, tail_share: f64) -> f64 {
+        MIN_COMMITS_BEYOND / tail_share * self.spacing.as_secs_f64()
     }
 
     /// The time from the start of the first interval to the start of the last.

@@ -38,13 +38,9 @@ pub(crate) struct Args {
     #[command(flatten)]
     objective: ObjectiveArgs,
 
-    /// The commit intervals to try
-    #[arg(
-        long,
-        value_name = "MS,MS...|auto",
-        value_delimiter = ',',
-        default_value = "50,100,200,300,500,700,1000,2000"
-    )]
+    /// The commit intervals to try [default: those around the one that `bench --commit-interval
+    /// fit` would calculate; without an objective on latency, 50,100,200,300,500,700,1000,2000]
+    #[arg(long, value_name = "MS,MS...|auto", value_delimiter = ',')]
     commit_intervals: Vec<CommitInterval>,
 
     /// Time limit of each longer run that confirms an interval. That run is skipped if it couldn't
@@ -55,6 +51,9 @@ pub(crate) struct Args {
     #[command(flatten)]
     setup: SetupArgs,
 }
+
+/// The intervals to try if no objective on latency says where to look.
+const USUAL_INTERVALS_MS: [u64; 8] = [50, 100, 200, 300, 500, 700, 1_000, 2_000];
 
 /// Gives `--duration` the default and the help of this command.
 fn duration_option(option: clap::Arg) -> clap::Arg {
@@ -67,6 +66,8 @@ fn duration_option(option: clap::Arg) -> clap::Arg {
 pub(super) struct Tuning {
     pub(super) setup: Setup,
     objective: Vec<Assertion>,
+    /// Empty if the intervals are to be calculated.
+    intervals: Vec<CommitInterval>,
 }
 
 impl Args {
@@ -79,8 +80,16 @@ impl Args {
         let limit = self.setup.longest_run(self.rate, self.max_seconds);
         let objective = self.objective.only_for(self.rate);
 
+        let longest_fit = objective.longest_interval();
+        let mut intervals = self.commit_intervals;
+        if intervals.is_empty() && longest_fit.is_none() {
+            intervals = USUAL_INTERVALS_MS.map(CommitInterval::Ms).into();
+        }
+
         // Only whole commit intervals are measured, so the longest interval needs the longest run.
-        let slowest = longest_interval(&self.commit_intervals);
+        let slowest = longest_interval(&intervals)
+            .or(longest_fit)
+            .unwrap_or(CommitInterval::DEFAULT);
         let with_slowest = |mut spec: RunSpec| {
             if let Some(table) = spec.table_mut() {
                 table.commit_interval = slowest;
@@ -108,6 +117,7 @@ impl Args {
         Ok(Tuning {
             setup,
             objective: objective.all(),
+            intervals,
         })
     }
 }
@@ -115,8 +125,11 @@ impl Args {
 pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     let rate = args.rate;
     let max_seconds = args.max_seconds;
-    let intervals = args.commit_intervals.clone();
-    let Tuning { setup, objective } = args.resolve(given)?;
+    let Tuning {
+        setup,
+        objective,
+        intervals,
+    } = args.resolve(given)?;
     let run = setup.config().info.spec.clone();
 
     // The limit is calculated again, because a payload file may have changed the message size.
@@ -133,12 +146,11 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
     Ok(Exit::Ok)
 }
 
-fn longest_interval(intervals: &[CommitInterval]) -> CommitInterval {
+fn longest_interval(intervals: &[CommitInterval]) -> Option<CommitInterval> {
     intervals
         .iter()
         .copied()
         .max_by_key(|interval| interval.as_duration())
-        .unwrap_or(CommitInterval::DEFAULT)
 }
 
 /// The `s3mq bench` command line that has the commit settings of the `best` run, and takes its

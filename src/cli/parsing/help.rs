@@ -21,7 +21,7 @@ const PAGES: [Page; 18] = [
         examples: &[
             "s3mq bench --rate 10k --duration 10s",
             "s3mq bench --rates 10k,30k,70k --commit-interval 100ms,1s --duration 30s",
-            "s3mq bench --bucket my-bucket --rate 5k --commit-interval 200ms --assert 'p99<1s'",
+            "s3mq bench --bucket my-bucket --rate 5k --commit-interval fit --slo 'p99<1s'",
             "s3mq bench --bucket my-bucket --rate 5k --transport delta,kafka --kafka-bootstrap \
              kafka:9092",
         ],

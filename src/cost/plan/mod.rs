@@ -423,6 +423,10 @@ impl<'a> Planner<'a> {
         billed: &PricedTraffic,
         limits: &[LatencyLimit],
     ) -> Option<Saving> {
+        if self.info.origin.fit.is_some() {
+            // The fit has used up the time that the objective allows.
+            return billed.savings(Some(0.0)).first().copied();
+        }
         let mut spare_seconds = Vec::new();
         for &limit in limits {
             if limit.rate.is_some_and(|only| only != rate) {

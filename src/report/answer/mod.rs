@@ -17,6 +17,7 @@ mod explain;
 mod figures;
 mod finding_list;
 mod findings;
+mod fit;
 mod headline;
 mod loss;
 pub(super) mod marks;
@@ -213,6 +214,7 @@ impl ResultSet {
             findings.leave_saving_to_report();
         }
 
+        findings.add_fits(sweeps);
         findings.add_aging(sweeps);
         findings.add_conclusion(&self.conclusion);
         if self.shows_worst_runs() {

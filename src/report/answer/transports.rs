@@ -18,11 +18,9 @@ impl Body {
 
         let findings = &mut body.findings;
         on_kafka.explain(findings);
-        // `tune` refuses a client that ages.
-        if store.highest_passed().is_none() && !on_store.shown.measured.ages() {
-            findings
-                .hints
-                .add("`s3mq tune` tries other commit intervals");
+        if store.highest_passed().is_none() && store.info().origin.fit.is_none() {
+            let hint = "with an objective on latency, --commit-interval fit chooses the interval";
+            findings.hints.add(hint);
         }
         if store.objective().is_empty() {
             findings.hints.add(NO_OBJECTIVE);

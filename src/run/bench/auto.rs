@@ -45,6 +45,12 @@ impl StoppingRule {
         }
     }
 
+    /// Lets no run end before this many seconds.
+    pub(super) fn not_before(mut self, seconds: f64) -> Self {
+        self.next_check_seconds = self.next_check_seconds.max(seconds);
+        self
+    }
+
     /// Whether the run may end, `seconds` after its start. Always false until the next check is
     /// due.
     pub(super) fn is_decided(

@@ -1,10 +1,14 @@
-//! How long a rate has to run to have enough messages. Each producer must send at least one
-//! message, and ten messages must lie beyond each percentile of the objective.
+//! How long a rate has to run. Each producer must send at least one message, and ten messages must
+//! lie beyond each percentile of the objective. To call that percentile met takes enough commits too.
 
+use super::Config;
 use crate::base::exit::Failure;
-use crate::base::measure::{is_supported, values_to_support};
+use crate::base::measure::{Sections, is_supported, values_to_support};
 use crate::base::units::{Rate, Seconds};
+use crate::console::terminal::eprint_warning;
 use crate::spec::assertion::Assertion;
+use crate::spec::options::MAX_UNTIL_DECIDED;
+use crate::spec::variant::distinct;
 use crate::spec::{RunSpec, usual_warmup_seconds};
 
 /// Fails if a rate yields too few messages, or if an assertion is impossible to meet at these
@@ -97,7 +101,10 @@ pub(crate) fn needed_duration(
             continue;
         };
         for rate in applicable_rates(assertion, rates) {
-            seconds = seconds.max(seconds_to_support(percentile, rate, spec));
+            seconds = seconds.max(with_warmup(
+                seconds_to_support(percentile, rate, spec),
+                spec,
+            ));
         }
     }
 
@@ -106,13 +113,84 @@ pub(crate) fn needed_duration(
         seconds = seconds.max(f64::from(spec.topic.producers) / rate.per_second());
     }
 
+    rounded_up(seconds)
+}
+
+fn rounded_up(seconds: f64) -> Option<Seconds> {
     let unit = if seconds > 120.0 { 60.0 } else { 10.0 };
     Seconds::try_from((seconds / unit).ceil() * unit).ok()
 }
 
-/// How long a rate has to run, including its warm-up, until ten messages lie beyond `percentile`.
+/// How long the `rates` have to be measured until each percentile of the `assertions`, and the p99,
+/// can be called met.
+pub(super) fn seconds_to_decide(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> f64 {
+    let mut seconds = 0.0_f64;
+    for &rate in rates {
+        seconds = seconds.max(seconds_for_upper_bound(99.0, rate, spec));
+    }
+    seconds.max(seconds_for_upper_bounds(assertions, rates, spec))
+}
+
+fn seconds_for_upper_bounds(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> f64 {
+    let mut seconds = 0.0_f64;
+    for assertion in assertions {
+        let Some(percentile) = assertion
+            .percentile()
+            .filter(|&percentile| percentile < 100.0)
+        else {
+            continue;
+        };
+        for rate in applicable_rates(assertion, rates) {
+            seconds = seconds.max(seconds_for_upper_bound(percentile, rate, spec));
+        }
+    }
+    seconds
+}
+
+fn seconds_for_upper_bound(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
+    let sections = Sections::new(spec.batch_interval(), spec.topic.arrival.pacing());
+    let for_commits = sections.seconds_for_commits(1.0 - percentile / 100.0);
+    for_commits.max(seconds_to_support(percentile, rate, spec))
+}
+
+/// The limit of a run that lasts until its objective is decided, unless the user has given a length.
+pub(crate) fn default_limit(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> Seconds {
+    let seconds = 1.5 * seconds_to_decide(assertions, rates, spec);
+    Seconds::try_from(seconds.ceil().max(MAX_UNTIL_DECIDED.as_f64())).unwrap_or(Seconds::MAX)
+}
+
+/// Warns if some of the `sweeps` are too short to call their objective met, whatever they measure.
+pub(super) fn warn_if_too_short(sweeps: &[Config]) {
+    let mut too_short = Vec::new();
+    let mut advised_seconds = 0.0_f64;
+    for Config { info, rates, .. } in sweeps {
+        let spec = &info.spec;
+        let needed = seconds_for_upper_bounds(&info.goals.conditions(), rates, spec);
+        // The tolerance is for rounding errors.
+        if spec.timing.measured_seconds < needed - 1e-6 {
+            too_short.push(spec.timing.duration.to_string());
+            advised_seconds = advised_seconds.max(with_warmup(needed, spec));
+        }
+    }
+    if !too_short.is_empty()
+        && let Some(advised) = rounded_up(advised_seconds)
+    {
+        eprint_warning(&format!(
+            "a run of {} s has too few commits to call the objective met, so it can only be missed \
+             or undecided; give {}",
+            distinct(too_short).join(" or "),
+            duration_flag(advised)
+        ));
+    }
+}
+
+/// How long a rate has to be measured until ten messages lie beyond `percentile`.
 fn seconds_to_support(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
-    let measured = values_to_support(percentile) / deliveries_per_second(rate, spec);
+    values_to_support(percentile) / deliveries_per_second(rate, spec)
+}
+
+/// The length of a run that measures for this many seconds.
+fn with_warmup(measured: f64, spec: &RunSpec) -> f64 {
     // Up to one commit interval is excluded at each end of the measured period.
     let after_warmup = measured + 2.0 * spec.batch_interval().as_secs_f64();
     // The warm-up is a share of the whole run, and not of the time after it.

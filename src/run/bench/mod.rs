@@ -11,6 +11,7 @@ mod deadlines;
 pub(crate) mod duration;
 mod earlier;
 mod files;
+mod fit;
 mod growth;
 mod problem;
 mod recorder;
@@ -39,6 +40,7 @@ use files::Files;
 use problem::Problem;
 
 pub(crate) use console::Console;
+pub(crate) use fit::FitOptions;
 pub(crate) use recorder::{Beginning, Recorder};
 pub(crate) use session::{Session, now};
 
@@ -55,6 +57,8 @@ pub(crate) struct Config {
     pub(crate) output: OutputArgs,
     /// Where producers find the payload file.
     pub(crate) payload_path: Option<PathBuf>,
+    /// Set while the commit interval is still to be fitted. `info` then has the longest possible one.
+    pub(crate) fit: Option<FitOptions>,
     /// The description of the run in the result files, which is the same for all rates.
     pub(crate) info: RunInfo,
 }

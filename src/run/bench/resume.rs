@@ -301,7 +301,8 @@ fn warn_of_other_version(finished: &[&RunResult], config: &Config) {
 pub(super) fn say_how_to_resume(record: &Record, config: &Config) {
     let mut runs = record.sweeps.iter().flat_map(|sweep| &sweep.runs);
     let has_runs_left = runs.any(|run| !matches!(run.state, RunState::Finished | RunState::Lost));
-    if record.command != CommandKind::Bench || !record.has_results() || !has_runs_left {
+    let can_resume = record.command == CommandKind::Bench && config.fit.is_none();
+    if !can_resume || !record.has_results() || !has_runs_left {
         return;
     }
     let fleet_advice = if config.info.environment.workers.is_some() {

@@ -3,9 +3,11 @@
 
 use std::path::PathBuf;
 
+use super::duration::warn_if_too_short;
 use super::resume::resume;
-use super::{Beginning, BenchError, Config, Session, now};
+use super::{Beginning, BenchError, Config, Session, fit, now};
 use crate::base::exit::Failure;
+use crate::judge::fit::Fitter;
 
 /// How a bench runs its variants.
 #[derive(Clone, Copy)]
@@ -54,6 +56,10 @@ pub(crate) async fn run(session: &mut Session, options: SweepOptions) -> Result<
             .write_summaries(sweep)
             .map_err(BenchError::Results)?;
     }
+    let mut with_given_intervals = sweeps.clone();
+    with_given_intervals.retain(|sweep| sweep.fit.is_none());
+    warn_if_too_short(&with_given_intervals);
+    fit_intervals(session, &mut sweeps).await?;
     session.console.announce_runs(&sweeps);
 
     for repetition in sweeps.chunks_mut(session.variants.len()) {
@@ -65,6 +71,25 @@ pub(crate) async fn run(session: &mut Session, options: SweepOptions) -> Result<
                 }
             }
         }
+    }
+    Ok(())
+}
+
+/// Fits the commit interval of each variant that asks for it. The run that confirms an interval is
+/// one of the variant's runs, and its other runs get the same settings.
+async fn fit_intervals(session: &mut Session, sweeps: &mut [Config]) -> Result<(), Failure> {
+    let variants = session.variants.len();
+    for index in 0..variants {
+        let first = &sweeps[index];
+        let (Some(options), Some(fitter)) = (first.fit, Fitter::new(&first.info, &first.rates))
+        else {
+            continue;
+        };
+        let fit = fit::run(session, first, options, &fitter).await?;
+        for sweep in sweeps[index..].iter_mut().step_by(variants) {
+            *sweep = options.apply(sweep, fit)?;
+        }
+        sweeps[index].rates.retain(|&rate| rate != fitter.rate());
     }
     Ok(())
 }

@@ -7,13 +7,14 @@ use super::{Beginning, Config, Session};
 use crate::base::exit::Failure;
 use crate::base::units::{Rate, Seconds};
 use crate::cost::{Deployment, expense};
+use crate::judge::fit::Fitter;
 use crate::judge::{ResultSet, Run, interval_name};
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
 
 /// Finds the cheapest run that is sustained and meets the objective of the session's configuration,
 /// and passes its settings to `on_found`. A run that confirms an interval lasts for `max_duration`
-/// at most.
+/// at most. Without `intervals`, a first trial shows which to try.
 pub(crate) async fn run(
     session: &mut Session,
     rate: Rate,
@@ -21,15 +22,24 @@ pub(crate) async fn run(
     max_duration: Seconds,
     on_found: impl FnOnce(&RunInfo),
 ) -> Result<(), Failure> {
-    // An interval that the other options rule out is refused before anything is run.
-    let configs = distinct_configs(session, rate, intervals)?;
-    session.prepare(&configs, Beginning::New).await?;
-    announce(session, &configs, max_duration);
-
     let mut candidates = Vec::new();
-    for config in configs {
-        candidates.push(Candidate::run(session, config, rate).await?);
+    let mut intervals = intervals.to_vec();
+    if intervals.is_empty()
+        && let Some(fitter) = Fitter::new(&session.config().info, &[rate])
+    {
+        let configs = distinct_configs(session, rate, &[fitter.first_guess().interval()])?;
+        try_each(session, configs, rate, &mut candidates).await?;
+        intervals = intervals_around_fit(&fitter, &candidates);
     }
+    // An interval that the other options rule out is refused before anything is run.
+    let mut configs = distinct_configs(session, rate, &intervals)?;
+    configs.retain(|config| {
+        !candidates
+            .iter()
+            .any(|tried| is_same(&tried.config, config))
+    });
+    announce(session, &configs, max_duration);
+    try_each(session, configs, rate, &mut candidates).await?;
     confirm(session, &mut candidates, max_duration).await?;
 
     let experiment = session.experiment()?;
@@ -40,6 +50,40 @@ pub(crate) async fn run(
         on_found(results.sweeps[chosen].info());
     }
     Ok(())
+}
+
+/// Makes a trial with each of the `configs`, and adds it to the `candidates`.
+async fn try_each(
+    session: &mut Session,
+    configs: Vec<Config>,
+    rate: Rate,
+    candidates: &mut Vec<Candidate>,
+) -> Result<(), Failure> {
+    let beginning = if candidates.is_empty() {
+        Beginning::New
+    } else {
+        Beginning::Resumed
+    };
+    session.prepare(&configs, beginning).await?;
+    for config in configs {
+        candidates.push(Candidate::run(session, config, rate).await?);
+    }
+    Ok(())
+}
+
+/// The interval that the cheapest trial leads to, with a shorter one and a longer one.
+fn intervals_around_fit(fitter: &Fitter, trials: &[Candidate]) -> Vec<CommitInterval> {
+    let Some(cheapest) = trials.iter().min_by(|a, b| a.compare_expense(b)) else {
+        return Vec::new();
+    };
+    let fit = fitter.with_same_commits(&cheapest.run);
+    [0.85, 1.0, 1.15]
+        .map(|factor| fit.interval_times(factor))
+        .into()
+}
+
+fn is_same(one: &Config, other: &Config) -> bool {
+    one.output.output_dir == other.output.output_dir
 }
 
 /// Prints how long the trials take, and then the worst case, in which every commit interval needs a
@@ -81,10 +125,7 @@ fn distinct_configs(
     let mut configs: Vec<Config> = Vec::new();
     for &interval in intervals {
         for config in configs_for_interval(session, rate, interval)? {
-            let is_duplicate = configs
-                .iter()
-                .any(|known| known.output.output_dir == config.output.output_dir);
-            if !is_duplicate {
+            if !configs.iter().any(|known| is_same(known, &config)) {
                 configs.push(config);
             }
         }

@@ -29,6 +29,10 @@ pub(super) struct BaselineArgs {
 }
 
 impl BaselineArgs {
+    pub(super) fn is_given(&self) -> bool {
+        self.baseline.is_some()
+    }
+
     /// Reads the baseline for a bench with `repeat` runs. Fails now if it would be impossible to
     /// compare the bench's results with the baseline later.
     pub(super) fn read(

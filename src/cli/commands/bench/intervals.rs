@@ -1,4 +1,4 @@
-//! The value of a bench's `--commit-interval`, which may be a list.
+//! The value of a bench's `--commit-interval`, which may be a list or `fit`.
 
 use std::str::FromStr;
 
@@ -7,19 +7,27 @@ use clap::Arg;
 use crate::base::units::{may_be_list, parse_number};
 use crate::spec::options::CommitInterval;
 
-/// At least one commit interval, each once, shortest first.
 #[derive(Clone, Debug)]
-pub(crate) struct CommitIntervals(Vec<CommitInterval>);
+pub(crate) struct CommitIntervals {
+    /// At least one interval, each once, shortest first. With `is_fit`, it is a placeholder.
+    all: Vec<CommitInterval>,
+    pub(super) is_fit: bool,
+}
 
 impl CommitIntervals {
-    pub(crate) const VALUE_NAME: &str = "MS|auto|LIST";
+    pub(crate) const VALUE_NAME: &str = "MS|auto|fit|LIST";
 
     pub(super) fn all(&self) -> &[CommitInterval] {
-        &self.0
+        &self.all
     }
 
     pub(crate) fn longest(&self) -> CommitInterval {
-        self.0[self.0.len() - 1]
+        self.all[self.all.len() - 1]
+    }
+
+    /// Replaces all intervals by this one. A fit still replaces that later.
+    pub(super) fn set(&mut self, interval: CommitInterval) {
+        self.all = vec![interval];
     }
 
     /// Makes the option take a single interval.
@@ -28,7 +36,7 @@ impl CommitIntervals {
                     the previous one is, at most once a millisecond. A full batch is \
                     committed sooner";
         option
-            .value_parser(|text: &str| text.parse::<CommitInterval>().map(Self::from))
+            .value_parser(parse_single)
             .value_name("MS|auto")
             .help(help)
     }
@@ -36,7 +44,10 @@ impl CommitIntervals {
 
 impl From<CommitInterval> for CommitIntervals {
     fn from(interval: CommitInterval) -> Self {
-        Self(vec![interval])
+        Self {
+            all: vec![interval],
+            is_fit: false,
+        }
     }
 }
 
@@ -44,8 +55,27 @@ impl FromStr for CommitIntervals {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        parse(text).map(Self)
+        let is_fit = is_fit(text);
+        let all = if is_fit {
+            vec![CommitInterval::DEFAULT]
+        } else {
+            parse(text)?
+        };
+        Ok(Self { all, is_fit })
     }
+}
+
+fn parse_single(text: &str) -> Result<CommitIntervals, String> {
+    if is_fit(text) {
+        return Err(
+            "only `bench` and `plan` can fit it; give the interval that they find".to_owned(),
+        );
+    }
+    text.parse::<CommitInterval>().map(CommitIntervals::from)
+}
+
+fn is_fit(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case("fit")
 }
 
 /// Parses one interval or several. Returns at least one interval, each once, shortest first.
@@ -63,6 +93,9 @@ fn parse_item(item: &str) -> Result<CommitInterval, String> {
     let item = item.trim();
     if item.is_empty() {
         return Err("the list has an empty item; write it like 100ms,1s".to_owned());
+    }
+    if is_fit(item) {
+        return Err("`fit` can't be in a list; give it alone".to_owned());
     }
     if parse_number(item).is_some() {
         return Err(format!(

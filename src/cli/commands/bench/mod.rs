@@ -18,17 +18,20 @@ mod variants;
 use clap::Args as ClapArgs;
 
 use crate::base::exit::{Exit, Failure};
-use crate::base::units::count;
-use crate::cli::parsing::given_options::GivenOptions;
+use crate::base::units::{Rate, count};
+use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::parsing::vary;
 use crate::console::terminal::eprint_warning;
 use crate::run::bench::Session;
 use crate::run::bench::capacity::Capacity;
+use crate::run::bench::duration::default_limit;
 use crate::run::bench::sweep::{self, SweepOptions};
-use crate::spec::options::MAX_UNTIL_DECIDED;
+use crate::spec::options::{CommitInterval, MAX_UNTIL_DECIDED};
+use crate::spec::setting::Setting;
 use crate::spec::variant::distinct;
 use baseline::{Baseline, BaselineArgs};
 use rates::RateArgs;
+use variants::VariantArgs;
 
 pub(crate) use intervals::CommitIntervals;
 pub(super) use objective::ObjectiveArgs;
@@ -136,15 +139,64 @@ impl Args {
     pub(super) fn resolve(&self, given: &GivenOptions) -> Result<Setup, Failure> {
         let rates = self.rates.resolve()?;
         let mut variants = variants::expand(given)?;
-        if let Some(&highest) = rates.last() {
-            for variant in &mut variants {
-                let limit = variant.args.longest_run(highest, MAX_UNTIL_DECIDED);
-                variant.args.run.length.limit_auto(limit);
+        let has_only_aging_client = variants
+            .iter()
+            .all(|variant| variant.args.run.client.client.ages());
+        for variant in &mut variants {
+            if variant.args.run.commit_intervals.is_fit {
+                let longest = self.longest_fit()?;
+                variant.args.run.commit_intervals.set(longest);
             }
+            let is_free = self.leaves_length_free(variant, given) && !has_only_aging_client;
+            self.choose_length(variant, &rates, is_free);
         }
         let mut setup = Setup::new(variants, given)?;
         setup.set_goals(&rates, &self.objective);
         Ok(setup)
+    }
+
+    /// The longest interval that a fit can choose. Fails if the other options allow no fit.
+    fn longest_fit(&self) -> Result<CommitInterval, Failure> {
+        if self.resume || self.baseline.is_given() {
+            return Err(Failure::usage(
+                "--commit-interval fit may choose another interval each time, so it can't go with \
+                 --resume or --baseline; give the interval of the earlier results",
+            ));
+        }
+        self.objective.longest_interval().ok_or_else(|| {
+            Failure::usage(
+                "--commit-interval fit needs an objective on latency; give one, such as \
+                 --slo 'p99<1s'",
+            )
+        })
+    }
+
+    /// Whether a run may last as long as its objective needs. Runs that are compared with each
+    /// other, or that pause halfway, keep their fixed default.
+    fn leaves_length_free(&self, variant: &VariantArgs, given: &GivenOptions) -> bool {
+        let is_given = given.origin(Setting::Duration) != OptionOrigin::Default
+            || given.varies(Setting::Duration.flag());
+        let is_compared = self.repeat > 1 || self.baseline.is_given();
+        let pauses = variant.args.run.consumer_pause.is_some();
+        self.objective.has_slo_on_latency() && !is_given && !is_compared && !pauses
+    }
+
+    /// Sets the limit of a run that lasts until its objective is decided.
+    fn choose_length(&self, variant: &mut VariantArgs, rates: &[Rate], is_free: bool) {
+        let args = &mut variant.args;
+        let mut limit = MAX_UNTIL_DECIDED;
+        if is_free {
+            let spec = args.unchecked_spec(variant.transport);
+            limit = default_limit(&self.objective.all(), rates, &spec);
+            args.run.length = RunLength::Auto {
+                max: limit,
+                is_default: true,
+            };
+        }
+        if let Some(&highest) = rates.last() {
+            let within_memory = args.longest_run(highest, limit);
+            args.run.length.limit_auto(within_memory);
+        }
     }
 
     /// Fails if the runs of some variant could not meet the objective.
@@ -159,6 +211,9 @@ impl Args {
         let objective = self.objective.all();
         let mut obstacles = Vec::new();
         for (index, variant) in setup.on_delta().enumerate() {
+            if variant.config.fit.is_some() {
+                continue;
+            }
             // One interval is enough for `--slo`, and the first variant has the shortest.
             let required = if index == 0 {
                 &objective

@@ -6,9 +6,11 @@ use clap::Args;
 use crate::base::exit::Failure;
 use crate::base::units::Rate;
 use crate::console::terminal::eprint_warning;
+use crate::judge::fit::longest_interval;
 use crate::run::bench::duration::check;
 use crate::spec::RunSpec;
 use crate::spec::assertion::{Assertion, parse_objective};
+use crate::spec::options::CommitInterval;
 
 #[derive(Debug, Args)]
 pub(crate) struct ObjectiveArgs {
@@ -50,6 +52,16 @@ impl ObjectiveArgs {
             }
         }
         conditions
+    }
+
+    pub(super) fn has_slo_on_latency(&self) -> bool {
+        self.slo.iter().any(|limit| limit.latency_limit().is_some())
+    }
+
+    /// The longest commit interval at which the limits on latency could be met; `None` if there
+    /// are none.
+    pub(crate) fn longest_interval(&self) -> Option<CommitInterval> {
+        longest_interval(self.all().iter().filter_map(Assertion::latency_limit))
     }
 
     /// The conditions of `--assert` alone.

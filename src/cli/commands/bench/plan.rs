@@ -12,12 +12,13 @@ use crate::cli::parsing::given_options::GivenOptions;
 use crate::console::terminal::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::cost::{Cheaper, Recommendation};
+use crate::judge::fit::Fitter;
 use crate::judge::shows_dollars;
 use crate::report::answer::{PlanAnswer, PlannedRate};
 use crate::report::page::PlanChart;
 use crate::report::{DryRun, plan_answer};
 use crate::results::files::PartialFile;
-use crate::run::bench::duration;
+use crate::run::bench::{Config, duration};
 use crate::spec::assertion::Assertion;
 use crate::spec::kafka::Property;
 use crate::spec::store::StoreKind;
@@ -109,6 +110,7 @@ fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
     let mut setup = args.resolve(given)?;
     for variant in &mut setup.variants {
         variant.price_without_requests()?;
+        fit_to_model(&mut variant.config)?;
     }
     if args.dry_run
         && let Err(refusal) = args.check_objective(&setup)
@@ -118,6 +120,22 @@ fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
     let rates = &setup.config().rates;
     setup.check_each(|variant| duration::check_rates(rates, &variant.config.info.spec))?;
     Ok(setup)
+}
+
+/// Calculates the commit interval if it is to be fitted, since a plan can't measure the store.
+fn fit_to_model(config: &mut Config) -> Result<(), Failure> {
+    let (Some(options), Some(fitter)) = (config.fit, Fitter::new(&config.info, &config.rates))
+    else {
+        return Ok(());
+    };
+    let Some(fit) = fitter.on_model(&config.info) else {
+        return Err(Failure::usage(
+            "without measuring, --commit-interval fit needs the store's times; give \
+             --store-model s3-standard, or an interval",
+        ));
+    };
+    *config = options.apply(config, fit)?;
+    Ok(())
 }
 
 fn plan_each(setup: &Setup, objective: &[Assertion]) -> Result<Vec<Plan>, Failure> {
@@ -219,9 +237,7 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
         print_verbatim(&details.about_the_bench());
     }
     if plans.iter().any(|plan| plan.info.spec.timing.until_decided) {
-        print_wrapped(
-            "The bench may take less: with --duration auto, a rate ends once it is decided.",
-        );
+        print_wrapped("The bench may take less, since a rate ends once its objective is decided.");
     }
     if setup.args().transport.has_kafka() {
         print_wrapped(

@@ -25,7 +25,8 @@ use crate::spec::{
 #[command(mut_args = repeatable_subscription)]
 pub(crate) struct RunFlags {
     /// How long to send at each rate. `auto` sends until the objective is clearly met or missed,
-    /// for ten minutes at most
+    /// for ten minutes at most. With --slo on latency, the default is to send until it is decided
+    /// too, for at least a minute, unless --consumer-pause, --repeat or --baseline is given
     #[arg(id = "seconds_to_stream", long, setting = Setting::Duration)]
     pub(crate) length: RunLength,
 
@@ -42,7 +43,9 @@ pub(crate) struct RunFlags {
     pub(super) client: ClientFlags,
 
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
-    /// one is, at most once a millisecond. A full batch is committed sooner. With a list such as
+    /// one is, at most once a millisecond. A full batch is committed sooner. `fit` takes the
+    /// longest interval that meets the objective on latency, since that is the cheapest. Trials of
+    /// under two minutes find it, and choose group commit too. With a list such as
     /// 100ms,1s, each rate is run with each interval, and the results are in
     /// OUTPUT_DIR/interval-100ms and so on
     #[arg(
@@ -111,6 +114,7 @@ impl SetupArgs {
             timing: Timing {
                 duration: run.length.seconds(),
                 until_decided: run.length.is_auto(),
+                least_seconds: run.length.least_seconds(),
                 warmup_seconds: run.warmup_seconds.unwrap_or(0.0),
                 measured_seconds: 0.0,
                 timeline_interval: run.timeline.interval_seconds,
@@ -169,7 +173,7 @@ impl SetupArgs {
             group_commit: run.group_commit.given(),
             poll_interval_ms: self.poll.poll_interval_ms,
         };
-        if let RunLength::Auto { max } = run.length {
+        if let RunLength::Auto { max, .. } = run.length {
             timing.limit_duration(max);
         }
         timing
@@ -189,6 +193,8 @@ pub(crate) enum RunLength {
     /// Each rate runs until the objective is clearly met or missed.
     Auto {
         max: Seconds,
+        /// Whether the user has given no length.
+        is_default: bool,
     },
 }
 
@@ -203,13 +209,28 @@ impl RunLength {
     pub(crate) fn seconds(self) -> Seconds {
         match self {
             Self::Fixed(seconds) => seconds,
-            Self::Auto { max } => max,
+            Self::Auto { max, .. } => max,
         }
+    }
+
+    pub(super) fn is_chosen(self) -> bool {
+        matches!(
+            self,
+            Self::Auto {
+                is_default: true,
+                ..
+            }
+        )
+    }
+
+    /// A user who gives no length expects a bill that can be quoted, which takes a minute.
+    fn least_seconds(self) -> f64 {
+        if self.is_chosen() { 60.0 } else { 0.0 }
     }
 
     /// Sets how long a run lasts at most with `auto`.
     pub(crate) fn limit_auto(&mut self, limit: Seconds) {
-        if let Self::Auto { max } = self {
+        if let Self::Auto { max, .. } = self {
             *max = limit;
         }
     }
@@ -231,6 +252,7 @@ impl FromStr for RunLength {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::Auto {
                 max: MAX_UNTIL_DECIDED,
+                is_default: false,
             });
         }
         text.parse().map(Self::Fixed)

@@ -25,7 +25,7 @@ use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::cost::add_sampled_compression;
 use crate::results::fleet::FleetArgs;
-use crate::run::bench::{Config, now};
+use crate::run::bench::{Config, FitOptions, now};
 use crate::spec::info::{
     CompressionEstimates, Deadlines, Environment, PriceBasis, Pricing, RunInfo, RunOrigin,
 };
@@ -211,6 +211,7 @@ impl SetupArgs {
                 begun: now(),
                 invocation: None,
                 variant,
+                fit: None,
             },
             tags: self.tags.iter().cloned().collect(),
             environment: Environment {
@@ -256,8 +257,16 @@ impl SetupArgs {
         };
         let partitions = self.transport.kafka.partitions(info.spec.members());
         add_sampled_compression(&mut info, records.as_ref(), partitions.into());
+        let mut fit = None;
+        if self.run.commit_intervals.is_fit && transport == TransportKind::Delta {
+            fit = Some(FitOptions {
+                timing: self.timing(),
+                chooses_length: self.run.length.is_chosen(),
+            });
+        }
         let config = Config {
             info,
+            fit,
             transport_index: 0,
             repetition: None,
             rates: Vec::new(),

@@ -38,7 +38,7 @@ impl SetupArgs {
                     variant.options.push(VariedOption::interval(interval));
                 }
                 let mut args = self.clone();
-                args.run.commit_intervals = interval.into();
+                args.run.commit_intervals.set(interval);
                 variants.push(args.on(TransportKind::Delta, variant));
             }
         }

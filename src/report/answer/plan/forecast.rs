@@ -3,6 +3,7 @@
 use crate::cost::plan::{Plan, RatePlan};
 use crate::judge::assessment::Decision;
 use crate::spec::assertion::Assertion;
+use crate::spec::info::Fitted;
 
 /// Whether a plan can meet a limit. The variants are ordered from the worst news to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
@@ -11,7 +12,9 @@ pub(super) enum Reach {
     TooExpensive,
     #[strum(to_string = "needs more or faster handlers")]
     TooFewHandlers,
-    #[strum(to_string = "needs a shorter commit interval; choose it with `s3mq tune`")]
+    #[strum(to_string = "is met by no commit interval on this store model")]
+    SlowStore,
+    #[strum(to_string = "needs a shorter commit interval; let --commit-interval fit choose it")]
     TooSlow,
     #[strum(to_string = "depends on how often consumers poll")]
     DependsOnPolls,
@@ -28,7 +31,11 @@ impl Reach {
         if limit.latency_limit().is_some() && topic.limit_of_handlers(rate.rate).is_some() {
             return Self::TooFewHandlers;
         }
+        if limit.latency_limit().is_some() && plan.info.origin.fit == Some(Fitted::Shortest) {
+            return Self::SlowStore;
+        }
         if let Some(latency) = limit.latency_limit()
+            && plan.info.origin.fit.is_none()
             && latency.rules_out(store.deployment.commit_seconds)
         {
             return Self::TooSlow;
@@ -51,7 +58,9 @@ impl Reach {
     /// `None` if only a bench can judge the limit.
     pub(super) fn decision(self) -> Option<Decision> {
         match self {
-            Self::TooExpensive | Self::TooFewHandlers | Self::TooSlow => Some(Decision::Missed),
+            Self::TooExpensive | Self::TooFewHandlers | Self::SlowStore | Self::TooSlow => {
+                Some(Decision::Missed)
+            }
             Self::DependsOnPolls => Some(Decision::Undecided),
             Self::Unknown => None,
             Self::Within => Some(Decision::Met),

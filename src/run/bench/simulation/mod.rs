@@ -53,6 +53,7 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
         transport_index: 0,
         repetition: None,
         payload_path: None,
+        fit: None,
         info: info_of(&format!(
             "--seconds-to-stream 0.5 --autocommit-duration-ms 10 {flags}"
         )),

@@ -282,7 +282,8 @@ impl Step<'_> {
         }
         let objective = info.goals.conditions();
         let commit_interval = info.spec.batch_interval();
-        Some(StoppingRule::new(&objective, self.rate, commit_interval))
+        let rule = StoppingRule::new(&objective, self.rate, commit_interval);
+        Some(rule.not_before(info.spec.timing.least_seconds))
     }
 
     /// Handles a process's event or exit. Returns an error if the process has failed.

@@ -1,0 +1,274 @@
+//! Calculates the longest commit interval at which an objective will be met, which is the cheapest.
+//!
+//! A message's latency is its wait for the commit plus the store's part. The store's part hardly
+//! depends on the interval, so one measurement of it gives the latency at any interval. It does
+//! grow with large files and with group commit, so the last trial has about the final settings.
+
+mod model;
+
+use crate::base::measure::Stage;
+use crate::base::units::Rate;
+use crate::cost::{Deployment, LatencyLimit, Traffic};
+use crate::judge::Run;
+use crate::judge::floor::overlapped_us;
+use crate::results::result::Outcome;
+use crate::spec::GroupCommit;
+use crate::spec::assertion::Assertion;
+use crate::spec::info::{Fitted, RunInfo};
+use crate::spec::options::CommitInterval;
+
+/// A run calls a limit met only if the latency's whole confidence interval is below it. After 250
+/// commits, that interval ends about this factor above the measured value.
+const CONFIDENCE_FACTOR: f64 = 1.085;
+/// The store's part of a run may be this factor larger than in its trial.
+const TRIAL_FACTOR: f64 = 1.08;
+/// A correction shortens the interval at least to this share, or the next run would miss as well.
+const LEAST_CORRECTION: f64 = 0.95;
+/// No store commits often enough to gain from a shorter interval.
+const MIN_SECONDS: f64 = 0.005;
+
+/// How the producers of a run commit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Fit {
+    pub(crate) interval_ms: u64,
+    /// `None` leaves group commit as the user has set it.
+    pub(crate) group_commit: Option<bool>,
+    pub(crate) fitted: Fitted,
+}
+
+impl Fit {
+    pub(crate) fn interval(self) -> CommitInterval {
+        CommitInterval::Ms(self.interval_ms)
+    }
+
+    pub(crate) fn interval_times(self, factor: f64) -> CommitInterval {
+        CommitInterval::Ms(rounded_ms(factor * self.seconds()))
+    }
+
+    pub(crate) fn seconds(self) -> f64 {
+        self.interval_ms as f64 / 1e3
+    }
+}
+
+/// Fits the commits of one candidate at one rate.
+pub(crate) struct Fitter {
+    rate: Rate,
+    /// The conditions that limit a latency at this rate. There is at least one.
+    limits: Vec<Assertion>,
+    /// Set if the fit chooses group commit too.
+    deployment: Option<Deployment>,
+    producers_per_table: u16,
+}
+
+/// The longest interval at which these limits could be met, if the store took no time.
+pub(crate) fn longest_interval(
+    limits: impl Iterator<Item = LatencyLimit>,
+) -> Option<CommitInterval> {
+    let intervals = limits.map(|limit| interval_within(limit, 0.0));
+    let seconds = intervals.reduce(f64::min)?;
+    Some(CommitInterval::Ms(rounded_ms(seconds)))
+}
+
+/// The longest interval that keeps a latency within its limit, in seconds. It may be negative.
+pub(crate) fn interval_within(limit: LatencyLimit, store_seconds: f64) -> f64 {
+    let wait = limit.max_seconds / CONFIDENCE_FACTOR - TRIAL_FACTOR * store_seconds;
+    wait / limit.share_of_interval
+}
+
+/// Rounds an interval down by at most 5 %, to a number that is easy to type.
+fn rounded_ms(seconds: f64) -> u64 {
+    let ms = (seconds.max(MIN_SECONDS) * 1e3).round() as u64;
+    let step = match ms {
+        ..100 => 1,
+        100..500 => 5,
+        500..2_000 => 10,
+        _ => 50,
+    };
+    ms - ms % step
+}
+
+impl Fitter {
+    /// Fits for the highest of the `rates` that has a limit on latency; `None` if none has.
+    pub(crate) fn new(info: &RunInfo, rates: &[Rate]) -> Option<Self> {
+        let mut limits = info.goals.conditions();
+        limits.retain(|condition| condition.latency_limit().is_some());
+        let has_limit = |rate: &&Rate| limits.iter().any(|limit| limit.applies_to(**rate));
+        let rate = *rates.iter().filter(has_limit).max()?;
+        limits.retain(|limit| limit.applies_to(rate));
+
+        let spec = &info.spec;
+        let producers_per_table = spec.topic.producers / spec.topic.tables;
+        let mut deployment = None;
+        if producers_per_table > 1 && spec.group_commit() == GroupCommit::Auto {
+            deployment = Deployment::of_run(info);
+        }
+        Some(Self {
+            rate,
+            limits,
+            deployment,
+            producers_per_table,
+        })
+    }
+
+    pub(crate) fn rate(&self) -> Rate {
+        self.rate
+    }
+
+    /// The settings to try while nothing is known of the store. They leave it half of the time.
+    pub(crate) fn first_guess(&self) -> Fit {
+        let seconds = self.interval_for(|_, _| 0.0) / 2.0;
+        Fit {
+            interval_ms: rounded_ms(seconds),
+            group_commit: self.is_group_cheaper(seconds, 0.0),
+            fitted: Fitted::Trial,
+        }
+    }
+
+    /// The settings of the second trial. They go by the first one's median, since a single stall
+    /// would set the tail of so short a trial.
+    pub(crate) fn after_first_trial(&self, trial: &Run) -> Fit {
+        let latency = trial.measured.consumer.latency.as_ref();
+        let median = latency.map_or(0.0, |latency| latency.p50_us as f64 / 1e6);
+        let store = store_seconds(trial, 0.5, median);
+        let mut fit = self.fit_to_trial(trial, self.interval_for(|_, _| store));
+        if fit.fitted != Fitted::Longest {
+            return fit;
+        }
+        // A group's leader waits for the others' files and lists them, which takes two requests.
+        let round_trips_us = trial.measured.round_trips_us.unwrap_or(0);
+        let group_delay = overlapped_us(round_trips_us) / 1e6;
+        let mut alone = fit.seconds();
+        if trial.has_group_commit() {
+            alone += group_delay;
+        }
+        fit.group_commit = self.is_group_cheaper(alone, group_delay);
+        match fit.group_commit {
+            Some(true) => fit.interval_ms = rounded_ms(alone - group_delay),
+            Some(false) => fit.interval_ms = rounded_ms(alone),
+            None => {}
+        }
+        fit
+    }
+
+    /// The interval that follows from a trial, with the trial's choice of group commit.
+    pub(crate) fn with_same_commits(&self, trial: &Run) -> Fit {
+        let seconds =
+            self.interval_for(|limit, share| store_seconds(trial, share, measured(trial, limit)));
+        self.fit_to_trial(trial, seconds)
+    }
+
+    fn fit_to_trial(&self, trial: &Run, seconds: f64) -> Fit {
+        // A store that falls behind needs fewer commits, whatever its latency says.
+        if trial.outcome() != Outcome::Sustained && !trial.measured.tentative {
+            return self.fit(trial, self.interval_for(|_, _| 0.0));
+        }
+        self.fit(trial, seconds)
+    }
+
+    /// A shorter interval after a run that didn't clearly meet a limit on latency; `None` if it did,
+    /// or if a shorter interval wouldn't help.
+    pub(crate) fn corrected(&self, run: &Run) -> Option<Fit> {
+        let highest = |limit: &Assertion| limit.highest_seconds(&run.measured);
+        let is_missed = |limit: &Assertion| highest(limit) >= limit.max_seconds();
+        if run.outcome() != Outcome::Sustained || !self.limits.iter().any(is_missed) {
+            return None;
+        }
+        let seconds = self.interval_for(|limit, share| {
+            let by_confidence = highest(limit).unwrap_or(0.0) / CONFIDENCE_FACTOR;
+            store_seconds(run, share, measured(run, limit).max(by_confidence))
+        });
+        let current = run.info.spec.batch_interval().as_secs_f64();
+        let fit = self.fit(run, seconds.min(LEAST_CORRECTION * current));
+        let is_at_its_best = run.info.origin.fit == Some(Fitted::Shortest);
+        (fit.seconds() < current && !is_at_its_best).then_some(fit)
+    }
+
+    /// The longest interval within all limits. `store_seconds` gets a limit and the share of the
+    /// interval that its latency includes, and returns the store's part.
+    fn interval_for(&self, store_seconds: impl Fn(&Assertion, f64) -> f64) -> f64 {
+        let mut seconds = f64::INFINITY;
+        for condition in &self.limits {
+            if let Some(limit) = condition.latency_limit() {
+                let store = store_seconds(condition, limit.share_of_interval);
+                seconds = seconds.min(interval_within(limit, store));
+            }
+        }
+        seconds
+    }
+
+    /// This interval, unless the store of the `run` can't commit so often.
+    fn fit(&self, run: &Run, seconds: f64) -> Fit {
+        let commit_time = run.measured.producer.commit_time.as_ref();
+        let commit_seconds = commit_time.map_or(0.0, |time| time.p50_us as f64 / 1e6);
+        let shortest = self.shortest_seconds(commit_seconds, run.has_group_commit());
+        // Races for versions make commits seem slower than they are.
+        let shortest = shortest.min(run.info.spec.batch_interval().as_secs_f64());
+        let group_commit = self.deployment.as_ref().map(|_| run.has_group_commit());
+        at_least(shortest, seconds, group_commit)
+    }
+
+    /// The shortest interval in which all commits of a table fit one after another.
+    fn shortest_seconds(&self, commit_seconds: f64, has_group_commit: bool) -> f64 {
+        let requests = if has_group_commit {
+            2
+        } else {
+            self.producers_per_table
+        };
+        MIN_SECONDS.max(f64::from(requests) * commit_seconds)
+    }
+
+    /// Whether group commit has the lower bill, although its interval must be `delay` shorter than
+    /// `alone_seconds`. `None` if the choice isn't ours.
+    fn is_group_cheaper(&self, alone_seconds: f64, delay: f64) -> Option<bool> {
+        let mut alone = self.deployment.clone()?;
+        alone.group_commit = GroupCommit::Off;
+        alone.commit_seconds = alone_seconds.max(MIN_SECONDS);
+        let mut grouped = alone.clone();
+        grouped.group_commit = GroupCommit::On;
+        grouped.commit_seconds = (alone_seconds - delay).max(MIN_SECONDS);
+
+        // The number of requests decides on a store that doesn't charge for them.
+        let expense = |deployment: &Deployment| {
+            let rate = deployment.billed_rate(self.rate);
+            let traffic = deployment.least_traffic_at(rate, &Traffic::default());
+            (
+                deployment.charges(&traffic).total(),
+                traffic.load().requests(),
+            )
+        };
+        Some(grouped.suits_group_commit(self.rate) && expense(&grouped) < expense(&alone))
+    }
+}
+
+fn at_least(shortest_seconds: f64, seconds: f64, group_commit: Option<bool>) -> Fit {
+    let fitted = if seconds < shortest_seconds {
+        Fitted::Shortest
+    } else {
+        Fitted::Longest
+    };
+    Fit {
+        interval_ms: rounded_ms(seconds.max(shortest_seconds)),
+        group_commit,
+        fitted,
+    }
+}
+
+/// The latency that a condition limits, in seconds, however few messages lie beyond it.
+fn measured(run: &Run, limit: &Assertion) -> f64 {
+    let mut percentiles = run.measured.consumer.percentiles.iter();
+    match percentiles.find(|chosen| Some(chosen.percentile) == limit.percentile()) {
+        Some(chosen) => chosen.us as f64 / 1e6,
+        None => limit.limited_value(&run.measured).unwrap_or(0.0),
+    }
+}
+
+/// What is left of a `latency` of the run without this `share` of the wait for a commit, in seconds.
+fn store_seconds(run: &Run, share: f64, latency: f64) -> f64 {
+    let mut longest_wait = run.info.spec.batch_interval().as_secs_f64();
+    // Messages wait less if their files are full sooner, or if none comes early in an interval.
+    let mut stages = run.measured.consumer.stages.iter();
+    if let Some(sealed) = stages.find(|stage| stage.stage == Stage::Sealed) {
+        longest_wait = longest_wait.min(sealed.p99_us as f64 / 0.99e6);
+    }
+    (latency - share * longest_wait).max(0.0)
+}

@@ -1,0 +1,79 @@
+//! Calculates the store's part of the latency from a store model, for a plan.
+
+use std::collections::BTreeMap;
+
+use super::{Fit, Fitter, at_least};
+use crate::cost::Deployment;
+use crate::spec::info::{RunInfo, StoreModel};
+
+/// The size of a data file and the interval depend on each other. They have settled after this many
+/// rounds.
+const ROUNDS: usize = 4;
+
+impl Fitter {
+    /// The settings that would fit on the store model of `info`; `None` if it has no model.
+    pub(crate) fn on_model(&self, info: &RunInfo) -> Option<Fit> {
+        let model = info.environment.store_model.as_ref()?;
+        let deployment = Deployment::of_run(info)?;
+        let operation = |name| Operation::of(model, name);
+        let commit = operation("put-conditional");
+        let group_delay = operation("put").slow_seconds() + operation("list").slow_seconds();
+        let for_the_log = commit.slow_seconds() + operation("get").slow_seconds();
+
+        let mut alone = self.first_guess().seconds();
+        for _ in 0..ROUNDS {
+            let messages =
+                deployment.file_fill(self.rate, alone) * deployment.messages_per_full_file;
+            let bytes = messages * deployment.messages.raw_bytes() / deployment.messages.ratio();
+            let for_the_file =
+                operation("put").seconds_for(bytes) + operation("get").seconds_for(bytes);
+            alone = self
+                .interval_for(|_, _| for_the_file + for_the_log)
+                .max(0.0);
+        }
+
+        let group_commit = self.is_group_cheaper(alone, group_delay);
+        let has_group_commit = group_commit.unwrap_or(info.spec.expects_group_commit());
+        let mut seconds = alone;
+        if has_group_commit {
+            seconds -= group_delay;
+        }
+        let shortest = self.shortest_seconds(commit.typical_seconds(), has_group_commit);
+        Some(at_least(shortest, seconds, group_commit))
+    }
+}
+
+/// The figures of one operation of a model. An operation that the model lacks takes no time.
+#[derive(Clone, Copy)]
+struct Operation<'a>(Option<&'a BTreeMap<String, f64>>);
+
+impl<'a> Operation<'a> {
+    fn of(model: &'a StoreModel, name: &str) -> Self {
+        Self(model.operations.get(name))
+    }
+
+    fn figure(self, name: &str) -> Option<f64> {
+        self.0?.get(name).copied()
+    }
+
+    fn typical_seconds(self) -> f64 {
+        self.figure("p50_ms").unwrap_or(0.0) / 1e3
+    }
+
+    /// The slowest messages are those that have waited longest for their commit. Their requests are
+    /// only somewhat slow, so this lies midway between the median and the p90.
+    fn slow_seconds(self) -> f64 {
+        let typical = self.typical_seconds();
+        let names = ["p90_ms", "p95_ms", "p99_ms"];
+        let ms = names.into_iter().find_map(|name| self.figure(name));
+        ms.map_or(typical, |ms| typical.midpoint(ms / 1e3))
+    }
+
+    fn seconds_for(self, bytes: f64) -> f64 {
+        let first_bytes = self.figure("first_bytes").unwrap_or(0.0).min(bytes);
+        let speed = |name| self.figure(name).unwrap_or(f64::INFINITY);
+        let first_seconds = first_bytes / speed("first_bytes_per_second");
+        let further_seconds = (bytes - first_bytes) / speed("bytes_per_second");
+        self.slow_seconds() + first_seconds + further_seconds
+    }
+}

@@ -1,0 +1,44 @@
+//! What the answer says about a commit interval that `--commit-interval fit` has chosen.
+
+use super::findings::Findings;
+use super::wording::sentence;
+use crate::base::amounts::latency;
+use crate::judge::run::Run;
+use crate::judge::sweep::Sweep;
+use crate::results::result::Outcome;
+use crate::spec::info::Fitted;
+
+impl Findings {
+    pub(super) fn add_fits(&mut self, sweeps: &[Sweep]) {
+        for sweep in sweeps {
+            let Some(run) = sweep.runs().last() else {
+                continue;
+            };
+            match run.info.origin.fit {
+                Some(Fitted::Trial) => {
+                    let clause = "the figures are those of a short trial, since the fit didn't end";
+                    self.conditions.add_about(sweep.label(), clause);
+                }
+                Some(Fitted::Shortest) => self.statements.extend(best_case(run)),
+                Some(Fitted::Longest) | None => {}
+            }
+        }
+    }
+}
+
+/// Says how fast the store is at best; `None` unless it misses a limit on latency even then.
+fn best_case(run: &Run) -> Option<String> {
+    if run.outcome() != Outcome::Sustained {
+        return None;
+    }
+    let mut failed = run.assessment.checks.iter().filter(|check| check.fails());
+    let limit = &failed
+        .find(|check| check.condition.latency_limit().is_some())?
+        .condition;
+    let best = latency(limit.limited_value(&run.measured)?);
+    Some(sentence(&format!(
+        "no commit interval meets {limit:#}: {} takes {best} at best, with {}",
+        run.subject(),
+        run.info.commits_name()
+    )))
+}

@@ -1,0 +1,251 @@
+//! `--commit-interval fit`, and runs that last as long as their objective needs.
+
+use serde_json::Value;
+
+use crate::support::benches::{json_lines, without_figures};
+use crate::support::excerpts::lines_with;
+use crate::support::harness::{Finished, S3mq, s3mq};
+
+/// A topic on modelled S3. Its p75 needs few commits, which keeps the simulation short.
+const TOPIC: &str = "--store-model s3-standard --rate 20 --percentiles 50,75,99";
+
+fn fit(options: &str) -> S3mq {
+    s3mq(&format!("bench {TOPIC} --commit-interval fit {options}"))
+}
+
+fn interval_ms(result: &Value) -> u64 {
+    result["run"]["autocommit_duration_ms"].as_u64().unwrap()
+}
+
+fn sending_seconds(bench: &Finished) -> f64 {
+    let result = bench.result(20);
+    result["result"]["producer"]["sending_seconds"]
+        .as_f64()
+        .unwrap()
+}
+
+/// The command, with a fault rule for the embedded store.
+fn with_rule(command: S3mq, rule: &str) -> S3mq {
+    let file = command.path("faults.toml");
+    std::fs::write(&file, format!("[[rule]]\n{rule}")).unwrap();
+    command.arg("--faults").arg(file)
+}
+
+#[test]
+fn a_fitted_interval_meets_the_objective_and_a_clearly_longer_one_does_not() {
+    let bench = fit("--slo p99<1s --json").run();
+
+    let rows = json_lines(bench.exits(0));
+    assert_eq!(rows.len(), 1);
+    assert_eq!(rows[0]["objective"], "met");
+    let result = bench.result(20);
+    assert_eq!(result["run"]["fit"], "longest");
+    let fitted_ms = interval_ms(&result);
+    let report = Finished::report_text(&bench.path("benchmark-results"));
+    assert!(report.contains(&format!("commit interval {fitted_ms} ms")));
+    assert!(report.contains(&format!("commit_interval={}", fitted_ms as f64 / 1e3)));
+    assert_eq!(lines_with(&bench.stderr, "a run of").lines().count(), 1);
+
+    let longer_ms = fitted_ms * 5 / 4;
+    let longer = format!("bench {TOPIC} --slo p99<1s --commit-interval {longer_ms}");
+    s3mq(&longer).run().exits(4);
+
+    let plan = format!("plan {TOPIC} --slo p99<1s --commit-interval fit --json");
+    let planned = json_lines(s3mq(&plan).run().exits(0)).remove(0);
+    let planned_ms = planned["autocommit_duration_ms"].as_u64().unwrap();
+    assert!(
+        planned_ms.abs_diff(fitted_ms) < fitted_ms / 10,
+        "{planned_ms} {fitted_ms}"
+    );
+}
+
+#[test]
+fn an_interval_is_corrected_once_if_the_store_is_slower_than_in_the_trials() {
+    let slower = "action = 'delay'\nmethod = 'PUT'\nkey = '*.parquet'\nafter = 110\ndelay_ms = 300";
+
+    let bench = with_rule(fit("--slo p75<1s"), slower).run();
+
+    let runs = lines_with(&bench.exits(0).stderr, "a run of");
+    assert_eq!(runs.lines().count(), 2, "{runs}");
+    assert!(interval_ms(&bench.result(20)) < 650, "{runs}");
+    bench.check(bench.marked_headline().unwrap().starts_with('✓'), "met");
+}
+
+#[test]
+fn a_stall_in_the_first_trial_leaves_the_second_near_the_final_interval() {
+    let stall = "action = 'delay'\nmethod = 'PUT'\nafter = 10\nuntil = 11\ndelay_ms = 1200";
+    let command = fit("--slo p99<1s").env("SIMULATION_SIGTERM_AT", "60");
+
+    let bench = with_rule(command, stall).run();
+
+    let second_trial_ms = interval_ms(&bench.exits(130).json("benchmark-results/20.json.partial"));
+    assert!(second_trial_ms > 700, "{second_trial_ms}");
+}
+
+#[test]
+fn a_loss_in_a_trial_stays_the_result() {
+    let loses_files =
+        "action = 'status'\nstatus = 404\nmethod = 'GET'\nkey = '*.parquet'\nafter = 5";
+
+    let bench = with_rule(fit("--slo p75<1s"), loses_files).run();
+
+    bench.exits(3);
+    assert_eq!(bench.result(20)["run"]["fit"], "trial");
+}
+
+#[test]
+fn the_answer_says_how_fast_the_store_is_if_no_interval_will_do() {
+    let bench = fit("--slo p75<80ms --duration 20s").run();
+    let plan = s3mq(&format!(
+        "plan {TOPIC} --slo p75<80ms --commit-interval fit"
+    ))
+    .run();
+
+    assert_eq!(bench.exits(4).result(20)["run"]["fit"], "shortest");
+    let answers = [
+        lines_with(&bench.stdout, "No commit interval"),
+        lines_with(&plan.exits(0).stdout, "no commit interval"),
+    ];
+    snapshot!(answers.map(|text| without_figures(&text)));
+}
+
+#[test]
+fn group_commit_is_chosen_by_the_bill_unless_the_user_has_chosen() {
+    for (options, is_grouped) in [
+        ("--producers 3", true),
+        ("--producers 3 --group-commit=false", false),
+        // Most intervals have no file of a producer at such an average.
+        ("--producers 3 --average-rate 1", false),
+    ] {
+        let bench = fit(&format!("--slo p75<2s --duration 20s {options}")).run();
+
+        let run = &bench.exits(0).result(20)["run"];
+        assert_eq!(run["group_commit"], is_grouped, "{options}");
+        assert_eq!(run.get("chooses_group_commit"), None, "{options}");
+    }
+}
+
+#[test]
+fn each_client_and_each_repetition_has_the_interval_of_its_variant() {
+    let options = "--slo p75<2s --duration 20s --vary message-size=100B,2MB --repeat 2";
+    let command = format!(
+        "bench --store-model s3-standard --rates 3,4 --percentiles 75 --commit-interval fit {options}"
+    );
+
+    let bench = s3mq(&command).run();
+
+    bench.exits(0);
+    let intervals = ["100B", "2MB"].map(|size| {
+        let mut intervals = Vec::new();
+        for file in ["1/3", "1/4", "2/3", "2/4"] {
+            let name = format!("benchmark-results/message-size-{size}/{file}.json");
+            intervals.push(interval_ms(&bench.json(&name)));
+        }
+        intervals.dedup();
+        assert_eq!(intervals.len(), 1, "{size}: {intervals:?}");
+        intervals[0]
+    });
+    assert!(intervals[1] < intervals[0], "{intervals:?}");
+}
+
+#[test]
+fn an_interrupted_fit_calls_its_figures_those_of_a_trial() {
+    let bench = fit("--slo p99<1s").env("SIMULATION_SIGTERM_AT", "60").run();
+
+    let said = bench.exits(130).said();
+    bench.check(said.contains("those of a short trial"), "the trial");
+    bench.check(!said.contains("--resume"), "advice that would be refused");
+}
+
+#[test]
+fn a_fit_that_can_not_be_made_is_refused() {
+    let latency = ["an objective on latency"];
+    fit("").run().refuses(&latency);
+    fit("--slo cost<50").run().refuses(&latency);
+    fit("--slo p99<1s --resume").run().refuses(&["--resume"]);
+    let in_list = s3mq("bench --rate 20 --slo p99<1s --commit-interval 1s,fit");
+    in_list.run().refuses(&["give it alone"]);
+    let capacity = s3mq("capacity --slo p99<1s --commit-interval fit");
+    capacity.run().refuses(&["only `bench` and `plan`"]);
+    let without_model = s3mq("plan --rate 20 --slo p99<1s --commit-interval fit");
+    without_model.run().refuses(&["--store-model"]);
+}
+
+#[test]
+fn tune_tries_the_intervals_around_a_fit() {
+    let tune = s3mq(&format!("tune {TOPIC} --slo p75<1s")).run();
+
+    let mut intervals = Vec::new();
+    for name in tune.exits(0).files() {
+        if name.ends_with("/20.json") {
+            intervals.push(interval_ms(&tune.json(&name)));
+        }
+    }
+    intervals.sort_unstable();
+    assert_eq!(intervals.len(), 4, "{intervals:?}");
+    assert!(intervals[1] > 750 && intervals[3] < 1_300, "{intervals:?}");
+}
+
+#[test]
+fn a_run_with_an_objective_on_latency_lasts_until_it_is_decided() {
+    let bench = |options: &str| s3mq(&format!("bench {TOPIC} {options}")).run();
+
+    let slow = bench("--slo p99<3s --commit-interval 1400ms");
+    let quick = bench("--slo p75<3s --commit-interval 1s");
+
+    slow.exits(0)
+        .check(slow.marked_headline().unwrap().starts_with('✓'), "met");
+    assert!((350.0..500.0).contains(&sending_seconds(&slow)));
+    assert!((60.0..70.0).contains(&sending_seconds(quick.exits(0))));
+}
+
+#[test]
+fn a_bench_announces_its_length_and_warns_if_that_can_not_decide() {
+    let mut announcements = Vec::new();
+    for options in [
+        "--slo p99<9s --commit-interval 1s",
+        "--slo p99<9s --commit-interval 4s",
+        "--slo p99<9s --commit-interval 1400ms --duration 300",
+        "--slo p99<9s --commit-interval 1400ms --repeat 2",
+        "--slo p99<9s --consumer-pause 5s",
+        "--assert p99<9s",
+        "--slo cost<900",
+    ] {
+        let bench = s3mq(&format!("bench {TOPIC} {options}"));
+
+        let stopped = bench.env("SIMULATION_SIGTERM_AT", "3").run();
+
+        let mut announcement = vec![options];
+        for line in stopped.exits(130).stderr.lines() {
+            if line.contains("will take") || line.contains("too few commits") {
+                announcement.push(line);
+            }
+        }
+        announcements.push(announcement.join("\n"));
+    }
+    snapshot!(announcements);
+}
+
+#[test]
+fn the_advised_length_decides_the_objective() {
+    // The first run lacks commits, and the second is near its limit.
+    for (limit, first) in [("p99<1s", "60s"), ("p99<665ms", "140s")] {
+        let bench = |duration: &str| {
+            let options = format!("--commit-interval 500ms --slo {limit} --duration {duration}");
+            s3mq(&format!("bench {TOPIC} {options} --json")).run()
+        };
+        let short = bench(first);
+        assert_eq!(json_lines(&short)[0]["objective"], "undecided", "{limit}");
+        let said = Finished::report_text(&short.path("benchmark-results"));
+        let (_, advice) = said.split_once("try --duration ").unwrap();
+        let (advised, _) = advice.split_once('.').unwrap();
+
+        let long = bench(advised);
+
+        assert_eq!(
+            json_lines(&long)[0]["objective"],
+            "met",
+            "{limit}: {advised}"
+        );
+    }
+}
