@@ -29,6 +29,7 @@ all_steps() {
   step cluster         # an hour on four nodes of MinIO
   step upgrade         # a running queue is upgraded from the last release
   step capacity        # `capacity` finds a known limit
+  step fit             # a fitted commit interval is confirmed, holds and is nearly the cheapest
   step compare         # `compare` finds the differences that there are, and no others
   step code-cost       # a message takes no more instructions or allocations than are stored
   step python          # Python services through 50 kills, and the example of a shop
@@ -157,6 +158,11 @@ step_capacity() {
   use_python
   build_release
   python -m scripts.soak.capacity_check --binary "$s3mq"
+}
+
+step_fit() {
+  build_release -p s3mq-simulated
+  python3 -m scripts.soak.fit_check --binary "$binaries/release/s3mq-simulated" --seed "$SOAK_SEED"
 }
 
 step_compare() {
