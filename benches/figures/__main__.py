@@ -91,8 +91,6 @@ PARTS = {
     "candidates": Part(
         candidates.measure,
         {README: candidates.render_answer, MEASUREMENTS: candidates.render_method},
-        # The guide commits every 600 ms, and p99 needs 250 commits after the warm-up.
-        {"seconds": 170},
         servers=(MINIO, KAFKA),
     ),
     "headline": Part(

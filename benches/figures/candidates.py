@@ -7,19 +7,17 @@ from .markdown import command, origin
 from .run import ROOT, Json, Run, check
 
 GUIDE = ROOT / "docs" / "deciding.md"
-# The guide writes its file in several steps.
-PART_OF_FILE = re.compile(r"topic\.toml <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
-BENCH = "bench --config topic.toml --vary client=s3mq,deltalake --transport delta,kafka"
+TOPIC_FILE = re.compile(r"topic\.toml <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
+BENCH = "bench --config topic.toml --commit-interval fit --vary client=s3mq,deltalake --transport delta,kafka"
 
 
 def measure(run: Run) -> Json:
-    parts = PART_OF_FILE.findall(GUIDE.read_text())
-    check(parts, f"{GUIDE} writes no topic.toml")
-    (run.scratch / "topic.toml").write_text("".join(parts))
+    files = TOPIC_FILE.findall(GUIDE.read_text())
+    check(len(files) == 1, f"{GUIDE} must write topic.toml once")
+    (run.scratch / "topic.toml").write_text(files[0])
 
     servers = warm_up(run)
-    arguments = f"{BENCH} --duration {run['seconds']}s"
-    return {"servers": servers, "arguments": arguments, "answer": run.s3mq(arguments)}
+    return {"servers": servers, "arguments": BENCH, "answer": run.s3mq(BENCH)}
 
 
 def render_answer(document: Json) -> list[str]:
