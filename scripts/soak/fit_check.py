@@ -100,18 +100,16 @@ def settings(interval_ms: int, has_group_commit: bool, seconds: float) -> str:
 
 def best_bill(binary: str, topic: Topic, fitted: Bench) -> float:
     best = fitted.bill
-    has_one_producer = topic.options[topic.options.index("--producers") + 1] == "1"
-    for has_group_commit in [False] if has_one_producer else [False, True]:
-        factor = 1.0
-        misses = 0
-        while misses < SEARCH_PATIENCE:
-            options = settings(round(factor * fitted.interval_ms), has_group_commit, factor * fitted.seconds)
-            tried = bench(binary, topic, topic.seed, options)
-            misses += 1
-            if tried.is_met:
-                best = min(best, tried.bill)
-                misses = 0
-            factor *= SEARCH_FACTOR
+    factor = 1.0
+    misses = 0
+    while misses < SEARCH_PATIENCE:
+        factor *= SEARCH_FACTOR
+        options = settings(round(factor * fitted.interval_ms), fitted.has_group_commit, factor * fitted.seconds)
+        tried = bench(binary, topic, topic.seed, options)
+        misses += 1
+        if tried.is_met:
+            best = min(best, tried.bill)
+            misses = 0
     return best
 
 

@@ -126,6 +126,22 @@ fn group_commit_is_chosen_by_the_bill_unless_the_user_has_chosen() {
 }
 
 #[test]
+fn quiet_producers_share_their_commits_if_they_would_race_for_versions() {
+    let bench = fit("--slo p75<500ms --duration 20s --producers 6").run();
+
+    assert_eq!(bench.exits(0).result(20)["run"]["group_commit"], true);
+}
+
+#[test]
+fn producers_that_race_for_versions_get_no_interval_that_slows_them_further() {
+    let bench = fit("--slo p75<300ms --duration 20s --producers 4 --group-commit=false").run();
+
+    let result = bench.exits(4).result(20);
+    assert_eq!(result["run"]["fit"], "shortest");
+    assert!(interval_ms(&result) > 400, "{}", interval_ms(&result));
+}
+
+#[test]
 fn each_client_and_each_repetition_has_the_interval_of_its_variant() {
     let options = "--slo p75<2s --duration 20s --vary message-size=100B,2MB --repeat 2";
     let command = format!(

@@ -10,7 +10,6 @@ use crate::base::measure::Stage;
 use crate::base::units::Rate;
 use crate::cost::{Deployment, LatencyLimit, Traffic};
 use crate::judge::Run;
-use crate::judge::floor::overlapped_us;
 use crate::results::result::Outcome;
 use crate::spec::GroupCommit;
 use crate::spec::assertion::Assertion;
@@ -58,6 +57,8 @@ pub(crate) struct Fitter {
     /// Set if the fit chooses group commit too.
     deployment: Option<Deployment>,
     producers_per_table: u16,
+    /// The messages a second that each table gets.
+    messages_per_table: f64,
 }
 
 /// The longest interval at which these limits could be met, if the store took no time.
@@ -107,6 +108,7 @@ impl Fitter {
             limits,
             deployment,
             producers_per_table,
+            messages_per_table: rate.per_second() / f64::from(spec.topic.tables),
         })
     }
 
@@ -116,10 +118,10 @@ impl Fitter {
 
     /// The settings to try while nothing is known of the store. They leave it half of the time.
     pub(crate) fn first_guess(&self) -> Fit {
-        let seconds = self.interval_for(|_, _| 0.0) / 2.0;
+        let longest = self.interval_for(|_, _| 0.0);
         Fit {
-            interval_ms: rounded_ms(seconds),
-            group_commit: self.is_group_cheaper(seconds, 0.0),
+            interval_ms: rounded_ms(longest / 2.0),
+            group_commit: self.prefers_group(longest, 0.0),
             fitted: Fitted::Trial,
         }
     }
@@ -127,41 +129,32 @@ impl Fitter {
     /// The settings of the second trial. They go by the first one's median, since a single stall
     /// would set the tail of so short a trial.
     pub(crate) fn after_first_trial(&self, trial: &Run) -> Fit {
+        let round_trips = round_trips_seconds(trial);
+        let has_group_commit = trial.has_group_commit();
         let latency = trial.measured.consumer.latency.as_ref();
         let median = latency.map_or(0.0, |latency| latency.p50_us as f64 / 1e6);
-        let store = store_seconds(trial, 0.5, median);
-        let mut fit = self.fit_to_trial(trial, self.interval_for(|_, _| store));
-        if fit.fitted != Fitted::Longest {
-            return fit;
+        let mut store = store_seconds(trial, 0.5, median);
+        let shortest = self.shortest_seconds(round_trips, has_group_commit);
+        if interval_seconds(trial) < shortest || falls_behind(trial) {
+            // The messages have waited for each other, so their latency isn't the store's.
+            store = round_trips;
         }
-        // A group's leader waits for the others' files and lists them, which takes two requests.
-        let round_trips_us = trial.measured.round_trips_us.unwrap_or(0);
-        let group_delay = overlapped_us(round_trips_us) / 1e6;
-        let mut alone = fit.seconds();
-        if trial.has_group_commit() {
-            alone += group_delay;
+
+        let mut alone = self.interval_for(|_, _| store);
+        if has_group_commit {
+            alone += group_delay(round_trips);
         }
-        fit.group_commit = self.is_group_cheaper(alone, group_delay);
-        match fit.group_commit {
-            Some(true) => fit.interval_ms = rounded_ms(alone - group_delay),
-            Some(false) => fit.interval_ms = rounded_ms(alone),
-            None => {}
-        }
-        fit
+        self.with_best_commits(alone, round_trips, has_group_commit)
     }
 
     /// The interval that follows from a trial, with the trial's choice of group commit.
     pub(crate) fn with_same_commits(&self, trial: &Run) -> Fit {
-        let seconds =
-            self.interval_for(|limit, share| store_seconds(trial, share, measured(trial, limit)));
-        self.fit_to_trial(trial, seconds)
-    }
-
-    fn fit_to_trial(&self, trial: &Run, seconds: f64) -> Fit {
         // A store that falls behind needs fewer commits, whatever its latency says.
-        if trial.outcome() != Outcome::Sustained && !trial.measured.tentative {
+        if falls_behind(trial) {
             return self.fit(trial, self.interval_for(|_, _| 0.0));
         }
+        let seconds =
+            self.interval_for(|limit, share| store_seconds(trial, share, measured(trial, limit)));
         self.fit(trial, seconds)
     }
 
@@ -177,7 +170,7 @@ impl Fitter {
             let by_confidence = highest(limit).unwrap_or(0.0) / CONFIDENCE_FACTOR;
             store_seconds(run, share, measured(run, limit).max(by_confidence))
         });
-        let current = run.info.spec.batch_interval().as_secs_f64();
+        let current = interval_seconds(run);
         let fit = self.fit(run, seconds.min(LEAST_CORRECTION * current));
         let is_at_its_best = run.info.origin.fit == Some(Fitted::Shortest);
         (fit.seconds() < current && !is_at_its_best).then_some(fit)
@@ -196,36 +189,59 @@ impl Fitter {
         seconds
     }
 
-    /// This interval, unless the store of the `run` can't commit so often.
+    /// This interval with the commits of the `run`, unless its store can't commit so often.
     fn fit(&self, run: &Run, seconds: f64) -> Fit {
-        let commit_time = run.measured.producer.commit_time.as_ref();
-        let commit_seconds = commit_time.map_or(0.0, |time| time.p50_us as f64 / 1e6);
-        let shortest = self.shortest_seconds(commit_seconds, run.has_group_commit());
-        // Races for versions make commits seem slower than they are.
-        let shortest = shortest.min(run.info.spec.batch_interval().as_secs_f64());
-        let group_commit = self.deployment.as_ref().map(|_| run.has_group_commit());
+        let has_group_commit = run.has_group_commit();
+        let shortest = self.shortest_seconds(round_trips_seconds(run), has_group_commit);
+        let group_commit = self.deployment.as_ref().map(|_| has_group_commit);
         at_least(shortest, seconds, group_commit)
     }
 
-    /// The shortest interval in which all commits of a table fit one after another.
-    fn shortest_seconds(&self, commit_seconds: f64, has_group_commit: bool) -> f64 {
-        let requests = if has_group_commit {
-            2
-        } else {
-            self.producers_per_table
-        };
-        MIN_SECONDS.max(f64::from(requests) * commit_seconds)
+    /// Chooses group commit, given the interval that would fit without it. If the choice isn't
+    /// ours, `has_group_commit` says what the producers do.
+    fn with_best_commits(&self, alone: f64, round_trips: f64, has_group_commit: bool) -> Fit {
+        let group_commit = self.prefers_group(alone, round_trips);
+        let has_group_commit = group_commit.unwrap_or(has_group_commit);
+        let mut seconds = alone;
+        if has_group_commit {
+            seconds -= group_delay(round_trips);
+        }
+        let shortest = self.shortest_seconds(round_trips, has_group_commit);
+        at_least(shortest, seconds, group_commit)
     }
 
-    /// Whether group commit has the lower bill, although its interval must be `delay` shorter than
-    /// `alone_seconds`. `None` if the choice isn't ours.
-    fn is_group_cheaper(&self, alone_seconds: f64, delay: f64) -> Option<bool> {
+    /// The interval below which the latency no longer falls. `round_trips` is the time of four
+    /// requests.
+    fn shortest_seconds(&self, round_trips: f64, has_group_commit: bool) -> f64 {
+        // A producer among others reads their commits, and repeats its own if it loses a race. On
+        // modelled S3, messages pile up unless each commit has the time of four requests.
+        let may_race = self.producers_per_table > 1 && self.messages_per_table * round_trips > 1.0;
+        let seconds = if has_group_commit {
+            round_trips / 2.0
+        } else if may_race {
+            f64::from(self.producers_per_table) * round_trips
+        } else {
+            round_trips / 4.0
+        };
+        MIN_SECONDS.max(seconds)
+    }
+
+    /// Whether the producers should share their commits, if `alone_seconds` would fit without that.
+    /// They should if they would race for versions, or if their bill is lower although the interval
+    /// must be shorter. `None` if the choice isn't ours.
+    fn prefers_group(&self, alone_seconds: f64, round_trips: f64) -> Option<bool> {
         let mut alone = self.deployment.clone()?;
+        let shortest_alone = self.shortest_seconds(round_trips, false);
+        let shortest_grouped = self.shortest_seconds(round_trips, true);
+        if alone_seconds < shortest_alone && shortest_grouped < shortest_alone {
+            return Some(true);
+        }
+
         alone.group_commit = GroupCommit::Off;
         alone.commit_seconds = alone_seconds.max(MIN_SECONDS);
         let mut grouped = alone.clone();
         grouped.group_commit = GroupCommit::On;
-        grouped.commit_seconds = (alone_seconds - delay).max(MIN_SECONDS);
+        grouped.commit_seconds = (alone_seconds - group_delay(round_trips)).max(MIN_SECONDS);
 
         // The number of requests decides on a store that doesn't charge for them.
         let expense = |deployment: &Deployment| {
@@ -253,6 +269,24 @@ fn at_least(shortest_seconds: f64, seconds: f64, group_commit: Option<bool>) -> 
     }
 }
 
+/// A group's leader waits for the others' files and lists them, which takes two of the four requests
+/// in `round_trips`.
+fn group_delay(round_trips: f64) -> f64 {
+    round_trips / 2.0
+}
+
+fn round_trips_seconds(run: &Run) -> f64 {
+    run.measured.round_trips_us.unwrap_or(0) as f64 / 1e6
+}
+
+fn interval_seconds(run: &Run) -> f64 {
+    run.info.spec.batch_interval().as_secs_f64()
+}
+
+fn falls_behind(run: &Run) -> bool {
+    run.outcome() != Outcome::Sustained && !run.measured.tentative
+}
+
 /// The latency that a condition limits, in seconds, however few messages lie beyond it.
 fn measured(run: &Run, limit: &Assertion) -> f64 {
     let mut percentiles = run.measured.consumer.percentiles.iter();
@@ -264,7 +298,7 @@ fn measured(run: &Run, limit: &Assertion) -> f64 {
 
 /// What is left of a `latency` of the run without this `share` of the wait for a commit, in seconds.
 fn store_seconds(run: &Run, share: f64, latency: f64) -> f64 {
-    let mut longest_wait = run.info.spec.batch_interval().as_secs_f64();
+    let mut longest_wait = interval_seconds(run);
     // Messages wait less if their files are full sooner, or if none comes early in an interval.
     let mut stages = run.measured.consumer.stages.iter();
     if let Some(sealed) = stages.find(|stage| stage.stage == Stage::Sealed) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Fit, Fitter, at_least};
+use super::{Fit, Fitter};
 use crate::cost::Deployment;
 use crate::spec::info::{RunInfo, StoreModel};
 
@@ -17,7 +17,6 @@ impl Fitter {
         let deployment = Deployment::of_run(info)?;
         let operation = |name| Operation::of(model, name);
         let commit = operation("put-conditional");
-        let group_delay = operation("put").slow_seconds() + operation("list").slow_seconds();
         let for_the_log = commit.slow_seconds() + operation("get").slow_seconds();
 
         let mut alone = self.first_guess().seconds();
@@ -32,14 +31,11 @@ impl Fitter {
                 .max(0.0);
         }
 
-        let group_commit = self.is_group_cheaper(alone, group_delay);
-        let has_group_commit = group_commit.unwrap_or(info.spec.expects_group_commit());
-        let mut seconds = alone;
-        if has_group_commit {
-            seconds -= group_delay;
+        let mut round_trips = 0.0;
+        for name in ["put", "put-conditional", "get", "get"] {
+            round_trips += operation(name).typical_seconds();
         }
-        let shortest = self.shortest_seconds(commit.typical_seconds(), has_group_commit);
-        Some(at_least(shortest, seconds, group_commit))
+        Some(self.with_best_commits(alone, round_trips, info.spec.expects_group_commit()))
     }
 }
 
