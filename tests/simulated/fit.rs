@@ -83,6 +83,37 @@ fn a_stall_in_the_first_trial_leaves_the_second_near_the_final_interval() {
 }
 
 #[test]
+fn a_stall_in_the_second_trial_shortens_the_interval_only_a_little() {
+    let stall = "action = 'delay'\nmethod = 'PUT'\nafter = 60\nuntil = 62\ndelay_ms = 2000";
+
+    let bench = with_rule(fit("--slo p99<1s --duration 90s"), stall).run();
+
+    let (_, second_trial) = bench.stderr.split_once("a trial of 85 s").unwrap();
+    let (second_trial, _) = second_trial.split_once("a run of").unwrap();
+    assert!(second_trial.contains("p99 ~2."), "{second_trial}");
+    let fitted_ms = interval_ms(&bench.result(20));
+    assert!(fitted_ms > 650, "{fitted_ms}");
+}
+
+#[test]
+fn the_limit_of_a_lower_rate_shortens_the_interval_too() {
+    let limits = "--assert 20:p75<500ms --assert 40:p75<5s --duration 20s";
+    let bench = s3mq(&format!(
+        "bench --store-model s3-standard --rates 20,40 --commit-interval fit {limits}"
+    ));
+
+    assert!(interval_ms(&bench.run().exits(0).result(20)) < 500);
+}
+
+#[test]
+fn a_dry_run_of_a_fit_needs_no_model_and_names_the_trials() {
+    let bench = s3mq("bench --rate 20 --slo p99<1s --commit-interval fit --dry-run").run();
+
+    let stdout = &bench.exits(0).stdout;
+    bench.check(stdout.contains("two minutes of trials"), "the trials");
+}
+
+#[test]
 fn a_loss_in_a_trial_stays_the_result() {
     let loses_files =
         "action = 'status'\nstatus = 404\nmethod = 'GET'\nkey = '*.parquet'\nafter = 5";
@@ -97,7 +128,7 @@ fn a_loss_in_a_trial_stays_the_result() {
 fn the_answer_says_how_fast_the_store_is_if_no_interval_will_do() {
     let bench = fit("--slo p75<80ms --duration 20s").run();
     let plan = s3mq(&format!(
-        "plan {TOPIC} --slo p75<80ms --commit-interval fit"
+        "plan {TOPIC} --slo p75<80ms --slo p99<5s --commit-interval fit"
     ))
     .run();
 

@@ -80,7 +80,7 @@ impl Args {
         let limit = self.setup.longest_run(self.rate, self.max_seconds);
         let objective = self.objective.only_for(self.rate);
 
-        let longest_fit = objective.longest_interval();
+        let longest_fit = objective.longest_possible_interval();
         let mut intervals = self.commit_intervals;
         if intervals.is_empty() && longest_fit.is_none() {
             intervals = USUAL_INTERVALS_MS.map(CommitInterval::Ms).into();

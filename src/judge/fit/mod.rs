@@ -21,6 +21,12 @@ use crate::spec::options::CommitInterval;
 const CONFIDENCE_FACTOR: f64 = 1.085;
 /// The store's part of a run may be this factor larger than in its trial.
 const TRIAL_FACTOR: f64 = 1.08;
+/// A trial can't tell how often the store stalls, and the run will. So a trial's tail counts only up to
+/// this factor times the store's median part, plus `STALL_SHARE` of the limit.
+const TAIL_FACTOR: f64 = 1.5;
+const STALL_SHARE: f64 = 0.05;
+/// A run shows that the store keeps up with intervals down to this share of its own.
+const PROVEN_SHARE: f64 = 0.8;
 /// A correction shortens the interval at least to this share, or the next run would miss as well.
 const LEAST_CORRECTION: f64 = 0.95;
 /// No store commits often enough to gain from a shorter interval.
@@ -52,7 +58,7 @@ impl Fit {
 /// Fits the commits of one candidate at one rate.
 pub(crate) struct Fitter {
     rate: Rate,
-    /// The conditions that limit a latency at this rate. There is at least one.
+    /// The conditions that limit a latency at any rate. There is at least one.
     limits: Vec<Assertion>,
     /// Set if the fit chooses group commit too.
     deployment: Option<Deployment>,
@@ -62,7 +68,7 @@ pub(crate) struct Fitter {
 }
 
 /// The longest interval at which these limits could be met, if the store took no time.
-pub(crate) fn longest_interval(
+pub(crate) fn longest_possible(
     limits: impl Iterator<Item = LatencyLimit>,
 ) -> Option<CommitInterval> {
     let intervals = limits.map(|limit| interval_within(limit, 0.0));
@@ -89,13 +95,14 @@ fn rounded_ms(seconds: f64) -> u64 {
 }
 
 impl Fitter {
-    /// Fits for the highest of the `rates` that has a limit on latency; `None` if none has.
+    /// Fits for the highest of the `rates` that has a limit on latency; `None` if none has. All rates
+    /// get the same interval, so the limits of the lower ones count too.
     pub(crate) fn new(info: &RunInfo, rates: &[Rate]) -> Option<Self> {
         let mut limits = info.goals.conditions();
         limits.retain(|condition| condition.latency_limit().is_some());
         let has_limit = |rate: &&Rate| limits.iter().any(|limit| limit.applies_to(**rate));
         let rate = *rates.iter().filter(has_limit).max()?;
-        limits.retain(|limit| limit.applies_to(rate));
+        limits.retain(|limit| rates.iter().any(|&rate| limit.applies_to(rate)));
 
         let spec = &info.spec;
         let producers_per_table = spec.topic.producers / spec.topic.tables;
@@ -116,14 +123,16 @@ impl Fitter {
         self.rate
     }
 
+    /// The settings that would fit if the store took no time.
+    pub(crate) fn with_instant_store(&self) -> Fit {
+        self.with_best_commits(self.interval_for(|_, _| 0.0), 0.0, false)
+    }
+
     /// The settings to try while nothing is known of the store. They leave it half of the time.
     pub(crate) fn first_guess(&self) -> Fit {
-        let longest = self.interval_for(|_, _| 0.0);
-        Fit {
-            interval_ms: rounded_ms(longest / 2.0),
-            group_commit: self.prefers_group(longest, 0.0),
-            fitted: Fitted::Trial,
-        }
+        let mut fit = self.with_instant_store();
+        fit.interval_ms = rounded_ms(fit.seconds() / 2.0);
+        fit
     }
 
     /// The settings of the second trial. They go by the first one's median, since a single stall
@@ -131,9 +140,7 @@ impl Fitter {
     pub(crate) fn after_first_trial(&self, trial: &Run) -> Fit {
         let round_trips = round_trips_seconds(trial);
         let has_group_commit = trial.has_group_commit();
-        let latency = trial.measured.consumer.latency.as_ref();
-        let median = latency.map_or(0.0, |latency| latency.p50_us as f64 / 1e6);
-        let mut store = store_seconds(trial, 0.5, median);
+        let mut store = median_store_seconds(trial);
         let shortest = self.shortest_seconds(round_trips, has_group_commit);
         if interval_seconds(trial) < shortest || falls_behind(trial) {
             // The messages have waited for each other, so their latency isn't the store's.
@@ -144,7 +151,11 @@ impl Fitter {
         if has_group_commit {
             alone += group_delay(round_trips);
         }
-        self.with_best_commits(alone, round_trips, has_group_commit)
+        let mut fit = self.with_best_commits(alone, round_trips, has_group_commit);
+        // The store may take more commits than we expect, so it gets its chance at the objective.
+        let promising = alone.max(interval_seconds(trial));
+        fit.interval_ms = fit.interval_ms.min(rounded_ms(promising));
+        fit
     }
 
     /// The interval that follows from a trial, with the trial's choice of group commit.
@@ -153,8 +164,11 @@ impl Fitter {
         if falls_behind(trial) {
             return self.fit(trial, self.interval_for(|_, _| 0.0));
         }
-        let seconds =
-            self.interval_for(|limit, share| store_seconds(trial, share, measured(trial, limit)));
+        let usual_tail = TAIL_FACTOR * median_store_seconds(trial);
+        let seconds = self.interval_for(|limit, share| {
+            let tail = store_seconds(trial, share, measured(trial, limit));
+            tail.min(usual_tail + STALL_SHARE * limit.max_seconds().unwrap_or(0.0))
+        });
         self.fit(trial, seconds)
     }
 
@@ -192,7 +206,10 @@ impl Fitter {
     /// This interval with the commits of the `run`, unless its store can't commit so often.
     fn fit(&self, run: &Run, seconds: f64) -> Fit {
         let has_group_commit = run.has_group_commit();
-        let shortest = self.shortest_seconds(round_trips_seconds(run), has_group_commit);
+        let mut shortest = MIN_SECONDS;
+        if seconds < PROVEN_SHARE * interval_seconds(run) {
+            shortest = self.shortest_seconds(round_trips_seconds(run), has_group_commit);
+        }
         let group_commit = self.deployment.as_ref().map(|_| has_group_commit);
         at_least(shortest, seconds, group_commit)
     }
@@ -294,6 +311,12 @@ fn measured(run: &Run, limit: &Assertion) -> f64 {
         Some(chosen) => chosen.us as f64 / 1e6,
         None => limit.limited_value(&run.measured).unwrap_or(0.0),
     }
+}
+
+fn median_store_seconds(run: &Run) -> f64 {
+    let latency = run.measured.consumer.latency.as_ref();
+    let median = latency.map_or(0.0, |latency| latency.p50_us as f64 / 1e6);
+    store_seconds(run, 0.5, median)
 }
 
 /// What is left of a `latency` of the run without this `share` of the wait for a commit, in seconds.

@@ -37,7 +37,7 @@ fn best_case(run: &Run) -> Option<String> {
         .condition;
     let best = latency(limit.limited_value(&run.measured)?);
     Some(sentence(&format!(
-        "no commit interval meets {limit:#}: {} takes {best} at best, with {}",
+        "no commit interval meets {limit:#}: {} takes {best} at best, at an interval of {}",
         run.subject(),
         run.info.commits_name()
     )))

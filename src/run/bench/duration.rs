@@ -11,6 +11,9 @@ use crate::spec::options::MAX_UNTIL_DECIDED;
 use crate::spec::variant::distinct;
 use crate::spec::{RunSpec, usual_warmup_seconds};
 
+/// An undecided run may last this many times as long as its objective needs at least.
+pub(super) const PATIENCE_FACTOR: f64 = 1.5;
+
 /// Fails if a rate yields too few messages, or if an assertion is impossible to meet at these
 /// rates. `option` names the flag that gave the assertions, for the error message.
 pub(crate) fn check(
@@ -155,7 +158,7 @@ fn seconds_for_upper_bound(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
 
 /// The limit of a run that lasts until its objective is decided, unless the user has given a length.
 pub(crate) fn default_limit(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> Seconds {
-    let seconds = 1.5 * seconds_to_decide(assertions, rates, spec);
+    let seconds = PATIENCE_FACTOR * seconds_to_decide(assertions, rates, spec);
     Seconds::try_from(seconds.ceil().max(MAX_UNTIL_DECIDED.as_f64())).unwrap_or(Seconds::MAX)
 }
 

@@ -1,7 +1,7 @@
 //! `--commit-interval fit`: two trials measure the store, and a run confirms the interval that
 //! follows from them. Each of these replaces the result of the one before, unless that had a loss.
 
-use super::duration::seconds_to_decide;
+use super::duration::{PATIENCE_FACTOR, seconds_to_decide, warn_if_too_short};
 use super::{Config, Session};
 use crate::base::exit::Failure;
 use crate::base::units::{Rate, Seconds};
@@ -18,17 +18,16 @@ const SECOND_TRIAL_SECONDS: f64 = 85.0;
 /// A trial with a longer interval would have too few commits. The margin of such an interval is
 /// larger than what its files add to the store's part.
 const MAX_TRIAL_INTERVAL_MS: u64 = 3_000;
-/// A run that is still undecided after this factor times what its objective needs, and
-/// `SPARE_SECONDS`, is too near its limit. A corrected interval then decides sooner.
-const PATIENCE_FACTOR: f64 = 1.5;
+/// A run that is still undecided after `PATIENCE_FACTOR` times what its objective needs, and this many
+/// seconds, is too near its limit. A corrected interval then decides sooner.
 const SPARE_SECONDS: f64 = 50.0;
 
 /// What the user has given beside `--commit-interval fit`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FitOptions {
     pub(crate) timing: GivenTiming,
-    /// Whether the length of a run follows from its interval. It never exceeds that of `timing`.
-    pub(crate) chooses_length: bool,
+    /// Whether the length of a run follows from its objective and its interval. It never exceeds that of `timing`.
+    pub(crate) length_follows_objective: bool,
 }
 
 impl FitOptions {
@@ -38,7 +37,7 @@ impl FitOptions {
         timing.commit_interval = fit.interval();
         timing.group_commit = fit.group_commit.or(timing.group_commit);
         let mut fitted = config.retimed(timing)?;
-        if self.chooses_length {
+        if self.length_follows_objective {
             let info = &fitted.info;
             let needed = seconds_to_decide(&info.goals.conditions(), &config.rates, &info.spec);
             let patience = whole_seconds(PATIENCE_FACTOR * needed + SPARE_SECONDS);
@@ -68,7 +67,7 @@ impl FitOptions {
         self.timing
             .limit_duration(shorter(length, self.timing.duration));
         self.timing.warmup_seconds = None;
-        self.chooses_length = false;
+        self.length_follows_objective = false;
         fit.interval_ms = fit.interval_ms.min(MAX_TRIAL_INTERVAL_MS);
         fit.fitted = Fitted::Trial;
         self.apply(&config, fit)
@@ -151,9 +150,7 @@ impl Search<'_> {
         let config = self.options.apply(self.config, self.fit)?;
         let timing = &config.info.spec.timing;
         let bound = if timing.until_decided { "up to " } else { "" };
-        if !self.options.chooses_length {
-            super::duration::warn_if_too_short(std::slice::from_ref(&config));
-        }
+        warn_if_too_short(std::slice::from_ref(&config));
         self.measure(&config, &format!("a run of {bound}{} s", timing.duration))
             .await
     }

@@ -1,5 +1,6 @@
 //! The driver of `s3mq bench`: one loop over repetitions, rates and variants. All variants run a
-//! rate before any runs the next rate, so that they see the machine and the network alike.
+//! rate before any runs the next rate, so that they see the machine and the network alike. Only
+//! the runs of a fit come first.
 
 use std::path::PathBuf;
 

@@ -31,7 +31,7 @@ pub(crate) async fn run(
         try_each(session, configs, rate, &mut candidates).await?;
         intervals = intervals_around_fit(&fitter, &candidates);
     }
-    // An interval that the other options rule out is refused before anything is run.
+    // An interval that the other options rule out is refused before any of these is run.
     let mut configs = distinct_configs(session, rate, &intervals)?;
     configs.retain(|config| {
         !candidates

@@ -147,8 +147,9 @@ impl Args {
                 let longest = self.longest_fit()?;
                 variant.args.run.commit_intervals.set(longest);
             }
-            let is_free = self.leaves_length_free(variant, given) && !has_only_aging_client;
-            self.choose_length(variant, &rates, is_free);
+            let follows_objective =
+                self.length_follows_objective(variant, given) && !has_only_aging_client;
+            self.limit_length(variant, &rates, follows_objective);
         }
         let mut setup = Setup::new(variants, given)?;
         setup.set_goals(&rates, &self.objective);
@@ -163,7 +164,7 @@ impl Args {
                  --resume or --baseline; give the interval of the earlier results",
             ));
         }
-        self.objective.longest_interval().ok_or_else(|| {
+        self.objective.longest_possible_interval().ok_or_else(|| {
             Failure::usage(
                 "--commit-interval fit needs an objective on latency; give one, such as \
                  --slo 'p99<1s'",
@@ -173,7 +174,7 @@ impl Args {
 
     /// Whether a run may last as long as its objective needs. Runs that are compared with each
     /// other, or that pause halfway, keep their fixed default.
-    fn leaves_length_free(&self, variant: &VariantArgs, given: &GivenOptions) -> bool {
+    fn length_follows_objective(&self, variant: &VariantArgs, given: &GivenOptions) -> bool {
         let is_given = given.origin(Setting::Duration) != OptionOrigin::Default
             || given.varies(Setting::Duration.flag());
         let is_compared = self.repeat > 1 || self.baseline.is_given();
@@ -182,15 +183,15 @@ impl Args {
     }
 
     /// Sets the limit of a run that lasts until its objective is decided.
-    fn choose_length(&self, variant: &mut VariantArgs, rates: &[Rate], is_free: bool) {
+    fn limit_length(&self, variant: &mut VariantArgs, rates: &[Rate], follows_objective: bool) {
         let args = &mut variant.args;
         let mut limit = MAX_UNTIL_DECIDED;
-        if is_free {
+        if follows_objective {
             let spec = args.unchecked_spec(variant.transport);
             limit = default_limit(&self.objective.all(), rates, &spec);
             args.run.length = RunLength::Auto {
                 max: limit,
-                is_default: true,
+                follows_objective: true,
             };
         }
         if let Some(&highest) = rates.last() {

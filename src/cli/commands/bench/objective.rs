@@ -6,7 +6,7 @@ use clap::Args;
 use crate::base::exit::Failure;
 use crate::base::units::Rate;
 use crate::console::terminal::eprint_warning;
-use crate::judge::fit::longest_interval;
+use crate::judge::fit::longest_possible;
 use crate::run::bench::duration::check;
 use crate::spec::RunSpec;
 use crate::spec::assertion::{Assertion, parse_objective};
@@ -60,8 +60,8 @@ impl ObjectiveArgs {
 
     /// The longest commit interval at which the limits on latency could be met; `None` if there
     /// are none.
-    pub(crate) fn longest_interval(&self) -> Option<CommitInterval> {
-        longest_interval(self.all().iter().filter_map(Assertion::latency_limit))
+    pub(crate) fn longest_possible_interval(&self) -> Option<CommitInterval> {
+        longest_possible(self.all().iter().filter_map(Assertion::latency_limit))
     }
 
     /// The conditions of `--assert` alone.

@@ -110,7 +110,7 @@ fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
     let mut setup = args.resolve(given)?;
     for variant in &mut setup.variants {
         variant.price_without_requests()?;
-        fit_to_model(&mut variant.config)?;
+        fit_to_model(&mut variant.config, args.dry_run)?;
     }
     if args.dry_run
         && let Err(refusal) = args.check_objective(&setup)
@@ -122,13 +122,18 @@ fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
     Ok(setup)
 }
 
-/// Calculates the commit interval if it is to be fitted, since a plan can't measure the store.
-fn fit_to_model(config: &mut Config) -> Result<(), Failure> {
+/// Calculates the commit interval if it is to be fitted, since a plan can't measure the store. A
+/// bench can, so its dry run needs no model.
+fn fit_to_model(config: &mut Config, is_dry_run: bool) -> Result<(), Failure> {
     let (Some(options), Some(fitter)) = (config.fit, Fitter::new(&config.info, &config.rates))
     else {
         return Ok(());
     };
-    let Some(fit) = fitter.on_model(&config.info) else {
+    let mut fit = fitter.on_model(&config.info);
+    if is_dry_run {
+        fit = fit.or(Some(fitter.with_instant_store()));
+    }
+    let Some(fit) = fit else {
         return Err(Failure::usage(
             "without measuring, --commit-interval fit needs the store's times; give \
              --store-model s3-standard, or an interval",
@@ -238,6 +243,12 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
     }
     if plans.iter().any(|plan| plan.info.spec.timing.until_decided) {
         print_wrapped("The bench may take less, since a rate ends once its objective is decided.");
+    }
+    if plans.iter().any(|plan| plan.info.origin.fit.is_some()) {
+        print_wrapped(
+            "Before each variant come up to two minutes of trials, which may choose a shorter commit \
+             interval. If the first run misses the objective, a second one follows.",
+        );
     }
     if setup.args().transport.has_kafka() {
         print_wrapped(

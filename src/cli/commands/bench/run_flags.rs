@@ -193,8 +193,8 @@ pub(crate) enum RunLength {
     /// Each rate runs until the objective is clearly met or missed.
     Auto {
         max: Seconds,
-        /// Whether the user has given no length.
-        is_default: bool,
+        /// Whether the user has given no length, so that `max` follows from the objective.
+        follows_objective: bool,
     },
 }
 
@@ -213,11 +213,11 @@ impl RunLength {
         }
     }
 
-    pub(super) fn is_chosen(self) -> bool {
+    pub(super) fn follows_objective(self) -> bool {
         matches!(
             self,
             Self::Auto {
-                is_default: true,
+                follows_objective: true,
                 ..
             }
         )
@@ -225,7 +225,7 @@ impl RunLength {
 
     /// A user who gives no length expects a bill that can be quoted, which takes a minute.
     fn least_seconds(self) -> f64 {
-        if self.is_chosen() { 60.0 } else { 0.0 }
+        if self.follows_objective() { 60.0 } else { 0.0 }
     }
 
     /// Sets how long a run lasts at most with `auto`.
@@ -252,7 +252,7 @@ impl FromStr for RunLength {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::Auto {
                 max: MAX_UNTIL_DECIDED,
-                is_default: false,
+                follows_objective: false,
             });
         }
         text.parse().map(Self::Fixed)

@@ -261,7 +261,7 @@ impl SetupArgs {
         if self.run.commit_intervals.is_fit && transport == TransportKind::Delta {
             fit = Some(FitOptions {
                 timing: self.timing(),
-                chooses_length: self.run.length.is_chosen(),
+                length_follows_objective: self.run.length.follows_objective(),
             });
         }
         let config = Config {

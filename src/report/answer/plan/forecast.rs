@@ -2,6 +2,7 @@
 
 use crate::cost::plan::{Plan, RatePlan};
 use crate::judge::assessment::Decision;
+use crate::judge::fit::interval_within;
 use crate::spec::assertion::Assertion;
 use crate::spec::info::Fitted;
 
@@ -31,7 +32,7 @@ impl Reach {
         if limit.latency_limit().is_some() && topic.limit_of_handlers(rate.rate).is_some() {
             return Self::TooFewHandlers;
         }
-        if limit.latency_limit().is_some() && plan.info.origin.fit == Some(Fitted::Shortest) {
+        if plan.info.origin.fit == Some(Fitted::Shortest) && is_tightest(limit, plan) {
             return Self::SlowStore;
         }
         if let Some(latency) = limit.latency_limit()
@@ -112,4 +113,12 @@ impl<'a> Forecast<'a> {
         }
         format!("{limit:#} {reach}")
     }
+}
+
+/// Whether this is the limit on latency that allows the shortest commit interval.
+fn is_tightest(limit: &Assertion, plan: &Plan) -> bool {
+    let interval = |limit: &Assertion| Some(interval_within(limit.latency_limit()?, 0.0));
+    let conditions = plan.info.goals.conditions();
+    let shortest = conditions.iter().filter_map(interval).reduce(f64::min);
+    shortest.is_some() && interval(limit) == shortest
 }

@@ -44,7 +44,7 @@ impl SubscriptionType {
     }
 
     /// The PUTs, GETs and LISTs a second that this many consumers send to keep the subscription's
-    /// state, while messages are flowing. These rates don't depend on the number of messages.
+    /// state, with a lease of this length. These rates don't depend on the number of messages.
     pub fn requests_a_second(
         self,
         consumers: u16,
