@@ -103,7 +103,8 @@ fn request_notes(info: &RunInfo, runs: &[Run]) -> String {
     // The lowest rate needs the longest run.
     if let Some(run) = runs.iter().find(|run| !run.measured.has_steady_state()) {
         text.push_str(&format!(
-            "too few commits for a steady state, so the cost includes the run's start and end; {}\n",
+            "too few commits for a steady state, so the cost includes the run's start and end; \
+             {}\n",
             run.advice_for_steady_bill()
         ));
     }

@@ -176,7 +176,8 @@ fn producers_that_race_for_versions_get_no_interval_that_slows_them_further() {
 fn each_client_and_each_repetition_has_the_interval_of_its_variant() {
     let options = "--slo p75<2s --duration 20s --vary message-size=100B,2MB --repeat 2";
     let command = format!(
-        "bench --store-model s3-standard --rates 3,4 --percentiles 75 --commit-interval fit {options}"
+        "bench --store-model s3-standard --rates 3,4 --percentiles 75 \
+         --commit-interval fit {options}"
     );
 
     let bench = s3mq(&command).run();

@@ -99,7 +99,8 @@ async fn show(args: Args) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// Keeps the metrics up to date. No error ends this, since the alerts that rely on it would end too.
+/// Keeps the metrics up to date. No error ends this, since the alerts that rely on it would end
+/// too.
 async fn serve(reader: &mut Reader<'_>, args: &Args) -> ! {
     let interval = if args.watch {
         WATCH_INTERVAL

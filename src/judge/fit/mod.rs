@@ -21,8 +21,8 @@ use crate::spec::options::CommitInterval;
 const CONFIDENCE_FACTOR: f64 = 1.085;
 /// The store's part of a run may be this factor larger than in its trial.
 const TRIAL_FACTOR: f64 = 1.08;
-/// A trial can't tell how often the store stalls, and the run will. So a trial's tail counts only up to
-/// this factor times the store's median part, plus `STALL_SHARE` of the limit.
+/// A trial can't tell how often the store stalls, and the run will. So a trial's tail counts only
+/// up to this factor times the store's median part, plus `STALL_SHARE` of the limit.
 const TAIL_FACTOR: f64 = 1.5;
 const STALL_SHARE: f64 = 0.05;
 /// A run shows that the store keeps up with intervals down to this share of its own.
@@ -95,8 +95,8 @@ fn rounded_ms(seconds: f64) -> u64 {
 }
 
 impl Fitter {
-    /// Fits for the highest of the `rates` that has a limit on latency; `None` if none has. All rates
-    /// get the same interval, so the limits of the lower ones count too.
+    /// Fits for the highest of the `rates` that has a limit on latency; `None` if none has. All
+    /// rates get the same interval, so the limits of the lower ones count too.
     pub(crate) fn new(info: &RunInfo, rates: &[Rate]) -> Option<Self> {
         let mut limits = info.goals.conditions();
         limits.retain(|condition| condition.latency_limit().is_some());
@@ -172,8 +172,8 @@ impl Fitter {
         self.fit(trial, seconds)
     }
 
-    /// A shorter interval after a run that didn't clearly meet a limit on latency; `None` if it did,
-    /// or if a shorter interval wouldn't help.
+    /// A shorter interval after a run that didn't clearly meet a limit on latency; `None` if it
+    /// did, or if a shorter interval wouldn't help.
     pub(crate) fn corrected(&self, run: &Run) -> Option<Fit> {
         let highest = |limit: &Assertion| limit.highest_seconds(&run.measured);
         let is_missed = |limit: &Assertion| highest(limit) >= limit.max_seconds();
@@ -286,8 +286,8 @@ fn at_least(shortest_seconds: f64, seconds: f64, group_commit: Option<bool>) -> 
     }
 }
 
-/// A group's leader waits for the others' files and lists them, which takes two of the four requests
-/// in `round_trips`.
+/// A group's leader waits for the others' files and lists them, which takes two of the four
+/// requests in `round_trips`.
 fn group_delay(round_trips: f64) -> f64 {
     round_trips / 2.0
 }
@@ -319,7 +319,8 @@ fn median_store_seconds(run: &Run) -> f64 {
     store_seconds(run, 0.5, median)
 }
 
-/// What is left of a `latency` of the run without this `share` of the wait for a commit, in seconds.
+/// What is left of a `latency` of the run without this `share` of the wait for a commit, in
+/// seconds.
 fn store_seconds(run: &Run, share: f64, latency: f64) -> f64 {
     let mut longest_wait = interval_seconds(run);
     // Messages wait less if their files are full sooner, or if none comes early in an interval.

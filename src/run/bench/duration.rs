@@ -1,5 +1,6 @@
 //! How long a rate has to run. Each producer must send at least one message, and ten messages must
-//! lie beyond each percentile of the objective. To call that percentile met takes enough commits too.
+//! lie beyond each percentile of the objective. To call that percentile met takes enough commits
+//! too.
 
 use super::Config;
 use crate::base::exit::Failure;
@@ -156,7 +157,8 @@ fn seconds_for_upper_bound(percentile: f64, rate: Rate, spec: &RunSpec) -> f64 {
     for_commits.max(seconds_to_support(percentile, rate, spec))
 }
 
-/// The limit of a run that lasts until its objective is decided, unless the user has given a length.
+/// The limit of a run that lasts until its objective is decided, unless the user has given a
+/// length.
 pub(crate) fn default_limit(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> Seconds {
     let seconds = PATIENCE_FACTOR * seconds_to_decide(assertions, rates, spec);
     Seconds::try_from(seconds.ceil().max(MAX_UNTIL_DECIDED.as_f64())).unwrap_or(Seconds::MAX)

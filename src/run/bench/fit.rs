@@ -18,15 +18,16 @@ const SECOND_TRIAL_SECONDS: f64 = 85.0;
 /// A trial with a longer interval would have too few commits. The margin of such an interval is
 /// larger than what its files add to the store's part.
 const MAX_TRIAL_INTERVAL_MS: u64 = 3_000;
-/// A run that is still undecided after `PATIENCE_FACTOR` times what its objective needs, and this many
-/// seconds, is too near its limit. A corrected interval then decides sooner.
+/// A run that is still undecided after `PATIENCE_FACTOR` times what its objective needs, and this
+/// many seconds, is too near its limit. A corrected interval then decides sooner.
 const SPARE_SECONDS: f64 = 50.0;
 
 /// What the user has given beside `--commit-interval fit`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FitOptions {
     pub(crate) timing: GivenTiming,
-    /// Whether the length of a run follows from its objective and its interval. It never exceeds that of `timing`.
+    /// Whether the length of a run follows from its objective and its interval. It never exceeds
+    /// that of `timing`.
     pub(crate) length_follows_objective: bool,
 }
 
@@ -82,7 +83,8 @@ fn shorter(one: Seconds, other: Seconds) -> Seconds {
     if one < other { one } else { other }
 }
 
-/// Finds and confirms the settings of a sweep at the `fitter`'s rate. Returns those of its last run.
+/// Finds and confirms the settings of a sweep at the `fitter`'s rate. Returns those of its last
+/// run.
 pub(super) async fn run(
     session: &mut Session,
     config: &Config,

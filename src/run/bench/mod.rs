@@ -57,7 +57,8 @@ pub(crate) struct Config {
     pub(crate) output: OutputArgs,
     /// Where producers find the payload file.
     pub(crate) payload_path: Option<PathBuf>,
-    /// Set with `--commit-interval fit`. Until the fit is made, `info` has the longest possible interval.
+    /// Set with `--commit-interval fit`. Until the fit is made, `info` has the longest possible
+    /// interval.
     pub(crate) fit: Option<FitOptions>,
     /// The description of the run in the result files, which is the same for all rates.
     pub(crate) info: RunInfo,

@@ -30,8 +30,8 @@ impl<T: LeaseState> Taken<T> {
         self.keep_for(move || duration, every, state)
     }
 
-    /// Like [`Self::keep`], for a lease whose `duration` changes. A shorter duration is saved like a
-    /// change of the state, and a longer one with the next renewal.
+    /// Like [`Self::keep`], for a lease whose `duration` changes. A shorter duration is saved like
+    /// a change of the state, and a longer one with the next renewal.
     pub(crate) fn keep_for(
         mut self,
         duration: impl Fn() -> Duration + Send + 'static,

@@ -664,7 +664,8 @@ pub struct Statistics {
     pub acknowledged_until: Position,
     /// The number of versions from `acknowledged_until` to the latest.
     pub versions_behind: u64,
-    /// How many consumers hold a lease. A crashed one counts until 10 s after its lease has run out.
+    /// How many consumers hold a lease. A crashed one counts until 10 s after its lease has run
+    /// out.
     pub consumers: usize,
 }
 

@@ -163,7 +163,8 @@ pub struct ConsumerLease {
     pub holder: String,
     /// The seconds since the consumer last renewed its lease, by the store's clock.
     pub last_heard_seconds: u64,
-    /// False if the lease ran out more than 10 s ago. The store's dates are too rough to tell sooner.
+    /// False if the lease ran out more than 10 s ago. The store's dates are too rough to tell
+    /// sooner.
     pub is_held: bool,
 }
 

@@ -246,8 +246,8 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
     }
     if plans.iter().any(|plan| plan.info.origin.fit.is_some()) {
         print_wrapped(
-            "Before each variant come up to two minutes of trials, which may choose a shorter commit \
-             interval. If the first run misses the objective, a second one follows.",
+            "Each variant begins with up to two minutes of trials, which may choose a shorter \
+             commit interval. If its first run misses the objective, a second one follows.",
         );
     }
     if setup.args().transport.has_kafka() {
