@@ -3,6 +3,7 @@
 use super::findings::Findings;
 use super::wording::sentence;
 use crate::base::amounts::latency;
+use crate::judge::assessment::{Check, Decision};
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::Outcome;
@@ -31,8 +32,10 @@ fn best_case(run: &Run) -> Option<String> {
     if run.outcome() != Outcome::Sustained {
         return None;
     }
-    let mut failed = run.assessment.checks.iter().filter(|check| check.fails());
-    let limit = &failed
+    // An undecided miss, such as one on a busy machine, says nothing about the store's best.
+    let is_missed = |check: &&Check| check.decision == Decision::Missed;
+    let mut missed = run.assessment.checks.iter().filter(is_missed);
+    let limit = &missed
         .find(|check| check.condition.latency_limit().is_some())?
         .condition;
     let best = latency(limit.limited_value(&run.measured)?);
