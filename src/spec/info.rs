@@ -75,6 +75,8 @@ pub(crate) enum Fitted {
     Trial,
     /// The longest at which the objective should be met.
     Longest,
+    /// A shorter one, after a run that didn't clearly meet the objective.
+    Corrected,
     /// The shortest at which the store keeps up, since the objective seems out of its reach.
     Shortest,
 }

@@ -114,6 +114,18 @@ fn a_dry_run_of_a_fit_needs_no_model_and_names_the_trials() {
 }
 
 #[test]
+fn a_stall_that_leaves_the_run_undecided_shortens_the_interval_only_a_little() {
+    let stall = "action = 'delay'\nmethod = 'PUT'\nafter = 200\nuntil = 201\ndelay_ms = 2200";
+
+    let bench = with_rule(fit("--slo p99<1s"), stall).run();
+
+    let result = bench.exits(0).result(20);
+    assert_eq!(result["run"]["fit"], "corrected");
+    assert!(interval_ms(&result) > 500, "{}", interval_ms(&result));
+    bench.check(bench.said().contains("first run at a longer"), "the note");
+}
+
+#[test]
 fn a_loss_in_a_trial_stays_the_result() {
     let loses_files =
         "action = 'status'\nstatus = 404\nmethod = 'GET'\nkey = '*.parquet'\nafter = 5";

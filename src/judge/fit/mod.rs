@@ -29,6 +29,9 @@ const STALL_SHARE: f64 = 0.05;
 const PROVEN_SHARE: f64 = 0.8;
 /// A correction shortens the interval at least to this share, or the next run would miss as well.
 const LEAST_CORRECTION: f64 = 0.95;
+/// One stall can move the end of a confidence interval by seconds. So that end alone shortens the
+/// interval only to this share.
+const MOST_FOR_DOUBT: f64 = 0.75;
 /// No store commits often enough to gain from a shorter interval.
 const MIN_SECONDS: f64 = 0.005;
 
@@ -180,12 +183,19 @@ impl Fitter {
         if run.outcome() != Outcome::Sustained || !self.limits.iter().any(is_missed) {
             return None;
         }
-        let seconds = self.interval_for(|limit, share| {
-            let by_confidence = highest(limit).unwrap_or(0.0) / CONFIDENCE_FACTOR;
-            store_seconds(run, share, measured(run, limit).max(by_confidence))
-        });
         let current = interval_seconds(run);
-        let fit = self.fit(run, seconds.min(LEAST_CORRECTION * current));
+        let by_value =
+            self.interval_for(|limit, share| store_seconds(run, share, measured(run, limit)));
+        let by_confidence = self.interval_for(|limit, share| {
+            let latency = highest(limit).unwrap_or(0.0) / CONFIDENCE_FACTOR;
+            store_seconds(run, share, latency)
+        });
+        let by_confidence =
+            by_confidence.clamp(MOST_FOR_DOUBT * current, LEAST_CORRECTION * current);
+        let mut fit = self.fit(run, by_value.min(by_confidence));
+        if fit.fitted == Fitted::Longest {
+            fit.fitted = Fitted::Corrected;
+        }
         let is_at_its_best = run.info.origin.fit == Some(Fitted::Shortest);
         (fit.seconds() < current && !is_at_its_best).then_some(fit)
     }
@@ -230,15 +240,16 @@ impl Fitter {
     /// The interval below which the latency no longer falls. `round_trips` is the time of four
     /// requests.
     fn shortest_seconds(&self, round_trips: f64, has_group_commit: bool) -> f64 {
-        // A producer among others reads their commits, and repeats its own if it loses a race. On
-        // modelled S3, messages pile up unless each commit has the time of four requests.
+        // These factors are measured on modelled S3. A group's commit takes twice as long as that of
+        // a single producer. A producer among others reads their commits, and repeats its own if it
+        // loses a race, so messages pile up unless each commit has the time of all four requests.
         let may_race = self.producers_per_table > 1 && self.messages_per_table * round_trips > 1.0;
         let seconds = if has_group_commit {
-            round_trips / 2.0
+            0.8 * round_trips
         } else if may_race {
             f64::from(self.producers_per_table) * round_trips
         } else {
-            round_trips / 4.0
+            0.4 * round_trips
         };
         MIN_SECONDS.max(seconds)
     }

@@ -210,6 +210,7 @@ impl<'a> Focus<'a> {
         let has_races = spec.topic.producers > spec.topic.tables && !run.has_group_commit();
         let may_shorten = !meets_objective
             && !has_races
+            && run.info.origin.fit.is_none()
             && self.sweep.info().full_file_ms(run.rate()).is_none()
             && !has_redeliveries(&run.measured)
             && can_afford_shorter_interval(run)

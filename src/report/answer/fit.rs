@@ -20,6 +20,11 @@ impl Findings {
                     let clause = "the figures are those of a short trial, since the fit didn't end";
                     self.conditions.add_about(sweep.label(), clause);
                 }
+                Some(Fitted::Corrected) => {
+                    let clause =
+                        "a first run at a longer interval didn't clearly meet the objective";
+                    self.conditions.add_about(sweep.label(), clause);
+                }
                 Some(Fitted::Shortest) => self.statements.extend(best_case(run)),
                 Some(Fitted::Longest) | None => {}
             }

@@ -135,6 +135,9 @@ impl Search<'_> {
         let Some(corrected) = self.fitter.corrected(&run) else {
             return Ok(run);
         };
+        let name = self.config.name_of(self.fitter.rate());
+        let note = format!("{name}: the objective isn't clearly met, so the interval is shortened");
+        self.session.console.note(&note);
         self.fit = corrected;
         self.confirm().await
     }

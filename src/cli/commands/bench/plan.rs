@@ -246,8 +246,8 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
     }
     if plans.iter().any(|plan| plan.info.origin.fit.is_some()) {
         print_wrapped(
-            "Each variant begins with up to two minutes of trials, which may choose a shorter \
-             commit interval. If its first run misses the objective, a second one follows.",
+            "These figures leave out the fit. It adds up to two minutes of trials for each variant, \
+             may choose a shorter commit interval, and may repeat a run.",
         );
     }
     if setup.args().transport.has_kafka() {
