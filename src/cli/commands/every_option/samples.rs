@@ -55,7 +55,7 @@ poll-interval-ms 20 --poll=fixed
 subscription billing
 subscription-type shared --subscription=a
 ack-interval-ms 2000 --subscription=a --lease-seconds=45
-lease-seconds 45 --subscription=a
+lease-seconds 45 --subscription=a --subscription-type=shared
 receiver-queue-size 10 --subscription=a
 max-entries 10 --subscription=a
 max-read-bytes 1KiB --subscription=a

@@ -320,15 +320,19 @@ fn after_a_long_rest_a_killed_consumer_is_replaced_when_its_lease_ends() {
 #[ignore = "slow"]
 fn after_a_long_rest_joining_and_closing_are_as_quick_as_ever() {
     with_several(async |world| {
-        let [first, second] = world.two_after_a_rest(LONG_REST).await;
-        let third = Service::with_default_lease(world).await;
-        sleep(SOON).await;
+        let [first, mut staying] = world.two_after_a_rest(LONG_REST).await;
+        // With `failover`, the second consumer is the standby that takes over.
+        if world.subscription_type.has_members() {
+            let joining = Service::with_default_lease(world).await;
+            sleep(SOON).await;
+            staying.close().await;
+            staying = joining;
+        }
         first.close().await;
-        second.close().await;
         world.produce_batches(Frozen::No, 8, SECOND / 10).await;
         sleep(SECOND).await;
         world.flows_within(SOON - SECOND).await;
-        assert!(third.has_received());
-        third.close().await;
+        assert!(staying.has_received());
+        staying.close().await;
     });
 }
