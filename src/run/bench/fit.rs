@@ -132,6 +132,10 @@ impl Search<'_> {
 
         self.fit = self.fitter.with_same_commits(&second);
         let run = self.confirm().await?;
+        // If the user's length leaves a pass undecided, the remedy is a longer run.
+        if !self.options.length_follows_objective && run.assessment.passes() {
+            return Ok(run);
+        }
         let Some(corrected) = self.fitter.corrected(&run) else {
             return Ok(run);
         };
