@@ -133,7 +133,11 @@ impl Committer {
             let mut entries = entries.buffered(at_once as usize);
             // The remaining GETs are cancelled on return, and their errors ignored.
             while let Some(polled) = entries.try_next().await? {
-                self.are_reads_slow = requested_at.elapsed() >= SLOW_READ;
+                let is_slow = requested_at.elapsed() >= SLOW_READ;
+                // A producer that finds no entry has nobody to keep up with.
+                if polled.bytes.is_some() || !is_slow {
+                    self.are_reads_slow = is_slow;
+                }
                 // The entry may be missing even after a PUT was answered with "exists", because a
                 // store may answer 409 without having an object.
                 let Some(bytes) = polled.bytes else {
