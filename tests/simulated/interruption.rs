@@ -129,7 +129,7 @@ fn an_interrupted_search_or_set_of_runs_keeps_what_is_finished() {
 fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
     let commands = [
         "bench --rate 1000 --duration 50",
-        "bench --rate 1000 --duration auto --slo p99.9<60s --percentiles 50,99,99.9",
+        "bench --rate 1000 --duration auto --slo p99<60s",
         "bench --rate 1000 --duration 50 --repeat 2",
         "tune --rate 1000 --duration 50 --commit-intervals 100,200",
         "capacity --duration 50",
