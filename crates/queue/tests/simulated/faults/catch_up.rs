@@ -8,6 +8,7 @@ use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
 use s3mq_queue::{ErrorKind, Queue, QueueConsumer, StartAt};
 use tokio::time::sleep;
 
+use super::discovery::faulty_minio;
 use super::proxy::behind;
 use super::{gets_of_entry, rule};
 use crate::common::TestStore;
@@ -108,6 +109,25 @@ async fn a_producer_that_comes_back_reads_what_it_missed_and_commits_after_it() 
     // The counted entries are more than a round of 16 beyond the entry that the producer waits for.
     held_up.send("back").await.unwrap();
     until(|| proxy.fault_counts()[1].fired >= 10).await;
+}
+
+/// On MinIO, a producer reads the log before each commit.
+#[s3mq_testkit::test]
+async fn slow_reads_cost_a_lone_producer_no_further_gets() {
+    const MESSAGES: u64 = 10;
+    let delay = "action = 'delay'\ndelay_ms = 600";
+    let store = faulty_minio(&rule("GET", "*/_delta_log/*.json", delay)).await;
+    let queue = new_queue(&store, "alone");
+    let producer = open_producer(&queue, 1).await;
+    let before = queue.requests();
+
+    for _ in 0..MESSAGES {
+        producer.send("alone").await.unwrap();
+        producer.flush().await.unwrap();
+    }
+
+    let misses = queue.requests().since(&before).attempts(CommitGetMiss);
+    assert!((MESSAGES..3 * MESSAGES).contains(&misses), "{misses}");
 }
 
 #[s3mq_testkit::test]
