@@ -103,6 +103,12 @@ impl Run {
         given.unwrap_or(2 * producer.grouped_files > producer.files)
     }
 
+    /// Whether several producers competed for the versions of a table.
+    pub(crate) fn has_races(&self) -> bool {
+        let topic = &self.info.spec.topic;
+        topic.producers > topic.tables && !self.has_group_commit()
+    }
+
     /// Whether the measured time began before the producers could have joined their group.
     pub(crate) fn was_measured_before_joining(&self) -> bool {
         let spec = &self.info.spec;

@@ -182,6 +182,9 @@ fn producers_that_race_for_versions_get_no_interval_that_slows_them_further() {
     let result = bench.exits(4).result(20);
     assert_eq!(result["run"]["fit"], "shortest");
     assert!(interval_ms(&result) > 400, "{}", interval_ms(&result));
+    let said = bench.said();
+    bench.check(said.contains("would compete for versions"), "the reason");
+    bench.check(!said.contains("at best"), "a best case that is unproven");
 }
 
 #[test]

@@ -206,10 +206,8 @@ impl<'a> Focus<'a> {
         // A shorter commit interval isn't suggested if the objective is met, because the only
         // advice in that case is how to save money. It wouldn't help if files are full earlier,
         // or if producers race for the same versions, since they would then race more often.
-        let spec = &self.sweep.info().spec;
-        let has_races = spec.topic.producers > spec.topic.tables && !run.has_group_commit();
         let may_shorten = !meets_objective
-            && !has_races
+            && !run.has_races()
             && run.info.origin.fit.is_none()
             && self.sweep.info().full_file_ms(run.rate()).is_none()
             && !has_redeliveries(&run.measured)

@@ -43,6 +43,15 @@ fn best_case(run: &Run) -> Option<String> {
     let limit = &missed
         .find(|check| check.condition.latency_limit().is_some())?
         .condition;
+    // If producers race for versions, a longer interval may be faster, so this run isn't the best.
+    if run.has_races() {
+        return Some(sentence(&format!(
+            "a shorter commit interval than {} wouldn't help {}, since its producers would compete \
+             for versions even more",
+            run.info.commits_name(),
+            run.subject()
+        )));
+    }
     let best = latency(limit.limited_value(&run.measured)?);
     Some(sentence(&format!(
         "no commit interval meets {limit:#}: {} takes {best} at best, at an interval of {}",
