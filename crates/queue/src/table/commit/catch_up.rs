@@ -123,7 +123,8 @@ impl Committer {
                 }
                 backlog_begins_at = self.next + BACKLOG_VERSIONS;
             }
-            if self.are_reads_slow {
+            let has_rivals = self.rival_versions > 0 || self.is_contended();
+            if self.are_reads_slow && has_rivals {
                 at_once = MAX_READS_AT_ONCE;
             }
             let requested_at = BootInstant::now();
@@ -133,11 +134,7 @@ impl Committer {
             let mut entries = entries.buffered(at_once as usize);
             // The remaining GETs are cancelled on return, and their errors ignored.
             while let Some(polled) = entries.try_next().await? {
-                let is_slow = requested_at.elapsed() >= SLOW_READ;
-                // A producer that finds no entry has nobody to keep up with.
-                if polled.bytes.is_some() || !is_slow {
-                    self.are_reads_slow = is_slow;
-                }
+                self.are_reads_slow = requested_at.elapsed() >= SLOW_READ;
                 // The entry may be missing even after a PUT was answered with "exists", because a
                 // store may answer 409 without having an object.
                 let Some(bytes) = polled.bytes else {
