@@ -134,7 +134,13 @@ impl Oracle<'_> {
         lives.any(|life| {
             let longest_lease = SubscriptionType::default_lease(life.span.end - life.span.start);
             // Taking over from a killed coordinator takes two leases.
-            let takeover = life.span.end..life.span.end + 2 * longest_lease;
+            let mut takeover = life.span.end..life.span.end + 2 * longest_lease;
+            // A worker that was cut off from the store begins to watch the leases anew.
+            for outage in &self.record.outages {
+                if overlap(outage, &takeover) {
+                    takeover.end = takeover.end.max(outage.end + 2 * longest_lease);
+                }
+            }
             life.closed.is_none() && overlap(&takeover, span)
         })
     }
