@@ -10,6 +10,7 @@ use crate::base::measure::Stage;
 use crate::base::units::Rate;
 use crate::cost::{Deployment, LatencyLimit, Traffic};
 use crate::judge::Run;
+use crate::judge::assessment::Decision;
 use crate::results::result::Outcome;
 use crate::spec::GroupCommit;
 use crate::spec::assertion::Assertion;
@@ -29,7 +30,7 @@ const STALL_SHARE: f64 = 0.05;
 const PROVEN_SHARE: f64 = 0.8;
 /// A correction shortens the interval at least to this share, or the next run would miss as well.
 const LEAST_CORRECTION: f64 = 0.95;
-/// One stall can move the end of a confidence interval by seconds. So that end alone shortens the
+/// One stall, or a busy machine, can add seconds to the tail. So an undecided run shortens the
 /// interval only to this share.
 const MOST_FOR_DOUBT: f64 = 0.75;
 /// No store commits often enough to gain from a shorter interval.
@@ -184,15 +185,17 @@ impl Fitter {
             return None;
         }
         let current = interval_seconds(run);
-        let by_value =
-            self.interval_for(|limit, share| store_seconds(run, share, measured(run, limit)));
         let by_confidence = self.interval_for(|limit, share| {
             let latency = highest(limit).unwrap_or(0.0) / CONFIDENCE_FACTOR;
             store_seconds(run, share, latency)
         });
-        let by_confidence =
-            by_confidence.clamp(MOST_FOR_DOUBT * current, LEAST_CORRECTION * current);
-        let mut fit = self.fit(run, by_value.min(by_confidence));
+        let mut seconds = by_confidence.clamp(MOST_FOR_DOUBT * current, LEAST_CORRECTION * current);
+        if run.assessment.decision() == Decision::Missed {
+            let by_value =
+                self.interval_for(|limit, share| store_seconds(run, share, measured(run, limit)));
+            seconds = seconds.min(by_value);
+        }
+        let mut fit = self.fit(run, seconds);
         if fit.fitted == Fitted::Longest {
             fit.fitted = Fitted::Corrected;
         }
