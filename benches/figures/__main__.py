@@ -91,7 +91,7 @@ PARTS = {
     "candidates": Part(
         candidates.measure,
         {README: candidates.render_answer, MEASUREMENTS: candidates.render_method},
-        servers=(MINIO, KAFKA),
+        servers=(KAFKA,),
     ),
     "headline": Part(
         beside_kafka.headline,

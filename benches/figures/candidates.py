@@ -2,13 +2,17 @@
 
 import re
 
-from .beside_kafka import warm_up
+from .beside_kafka import server
 from .markdown import command, origin
 from .run import ROOT, Json, Run, check
 
 GUIDE = ROOT / "docs" / "deciding.md"
 TOPIC_FILE = re.compile(r"topic\.toml <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
-BENCH = "bench --config topic.toml --commit-interval fit --vary client=s3mq,deltalake --transport delta,kafka"
+# An interval that fits MinIO would be too long for S3, at whose prices the answer bills it.
+BENCH = (
+    "bench --config topic.toml --store-model s3-standard --commit-interval fit "
+    "--vary client=s3mq,deltalake --transport delta,kafka"
+)
 
 
 def measure(run: Run) -> Json:
@@ -16,7 +20,10 @@ def measure(run: Run) -> Json:
     check(len(files) == 1, f"{GUIDE} must write topic.toml once")
     (run.scratch / "topic.toml").write_text(files[0])
 
-    servers = warm_up(run)
+    servers = server("kafka")
+    # The JVM compiles only the code that it runs, so the broker warms up on the topic itself.
+    seconds = 3 if run.is_smoke else 120
+    run.s3mq(f"bench --quiet --config topic.toml --transport kafka --duration {seconds}s --output-dir warm-up")
     return {"servers": servers, "arguments": BENCH, "answer": run.s3mq(BENCH)}
 
 
