@@ -208,8 +208,10 @@ async fn stats_tells_dead_consumers_from_running_ones() {
         .exits(0);
     let stats = async || {
         let finished = store.run("stats --lake-path t --subscription a").await;
+        // The width of the last column depends on the host's name and the process's id.
+        let text = masked(&finished.exits(0).stdout, " +held by", "  held by");
         masked(
-            &finished.exits(0).stdout,
+            &text,
             r"consumer \S+, process.*?(  | was|$|\n)",
             "[CONSUMER]$1",
         )
