@@ -38,5 +38,5 @@ def render_method(document: Json) -> list[str]:
         command(document["arguments"]),
         "Below its table, the answer says what was measured:",
         f"```text\n{notes}\n```",
-        origin(document, f", {document['servers']}"),
+        origin(document, f" and {document['servers']}"),
     ]
