@@ -14,16 +14,16 @@ pub(super) fn repeats(oracle: &Oracle<'_>) -> Checked {
             if previous.life != next.life && !oracle.has_saved(oracle.life_of(previous)) {
                 continue;
             }
-            // A frozen worker may lose its lease, and with it its unsaved acknowledgements.
-            let may_freeze = oracle.life_of(previous).worker.freeze.is_some();
-            if may_freeze && oracle.has_outage_in(&(previous.at..next.at)) {
-                continue;
-            }
             let at = next.at;
             require!(
                 oracle.end_of(previous) < at,
                 "two handlers have {id:?} at {at:?}"
             );
+            // A frozen worker may lose its lease, and with it its unsaved acknowledgements.
+            let may_freeze = oracle.life_of(previous).worker.freeze.is_some();
+            if may_freeze && oracle.has_outage_in(&(previous.at..at)) {
+                continue;
+            }
             // A slot is handed over at the ack timeout, even if its dead letter is still on its way.
             let timeout = oracle.timeout_of(previous);
             let is_buried_late = previous.answer == Answer::BuryRow
