@@ -11,6 +11,7 @@ use super::lease::{LeaseLoss, LeaseLossCause};
 use super::result::{Outcome, StepReport, Verdict};
 use crate::base::units::grouped;
 use crate::spec::client::Client;
+use crate::spec::duration_flag;
 
 /// A run of this many times its median latency can tell a steady latency from a growing backlog.
 const TOO_SHORT_FACTOR: f64 = 10.0;
@@ -229,8 +230,8 @@ impl fmt::Display for Cause {
             } => write!(
                 f,
                 "with a p50 of {p50_seconds:.1} s, a run of {run_seconds:.1} s doesn't show that \
-                 the rate is sustained; try --duration {:.0}s",
-                (TOO_SHORT_FACTOR * p50_seconds).ceil()
+                 the rate is sustained; try {}",
+                duration_flag(TOO_SHORT_FACTOR * p50_seconds)
             ),
             Self::Undrained { processes } => write!(
                 f,

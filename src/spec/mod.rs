@@ -3,6 +3,7 @@
 
 pub(crate) mod assertion;
 pub(crate) mod client;
+mod duration_advice;
 pub(crate) mod figure;
 pub(crate) mod info;
 pub(crate) mod kafka;
@@ -31,6 +32,7 @@ use crate::base::measure::Percentiles;
 use crate::base::units::Seconds;
 use crate::spec::workload::{Keys, MessageKeys, Records};
 
+pub(crate) use duration_advice::{duration_flag, round_duration};
 pub(crate) use resolve::{GivenTiming, usual_warmup_seconds};
 pub(crate) use target::{ClientSpec, GroupCommit, QueueSpec, TableSpec, Target, TransportKind};
 pub(crate) use topic::{Features, PayloadFile, Topic, TopicPart};

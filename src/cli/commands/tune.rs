@@ -12,6 +12,7 @@ use crate::console::terminal::print_verbatim;
 use crate::results::record::CommandKind;
 use crate::run::bench::{duration, tune};
 use crate::spec::assertion::Assertion;
+use crate::spec::duration_flag;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
 use crate::spec::setting::Setting;
@@ -174,7 +175,7 @@ fn bench_command(
     if let Some(needed) = duration::needed_duration(objective, &[rate], spec)
         && needed > RunLength::DEFAULT.seconds()
     {
-        words.push(duration::duration_flag(needed));
+        words.push(duration_flag(needed.as_f64()));
     }
     words.extend(given.typed_flags(is_passed_to_bench));
     // Each bench of a fleet needs a new path. A shell joins the suffix to a quoted path too.

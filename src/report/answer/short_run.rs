@@ -6,10 +6,10 @@ use crate::judge::assessment::{Decision, Doubt};
 use crate::judge::run::Run;
 use crate::report::answer::marks::range;
 use crate::results::result::Outcome;
-use crate::spec::usual_warmup_seconds;
+use crate::spec::{duration_flag, round_duration, usual_warmup_seconds};
 
 /// A percentile that needs a longer run than this to be told from its limit is at that limit.
-const MAX_SECONDS_NEAR_LIMIT: u64 = 7_200;
+const MAX_SECONDS_NEAR_LIMIT: f64 = 7_200.0;
 
 /// The questions that a run was too short to answer.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,7 +24,7 @@ pub(super) struct ShortRun {
     rough_bill: Option<&'static str>,
     has_unknown_trend: bool,
     /// The `--duration` that would answer all these questions.
-    needed_seconds: u64,
+    needed_seconds: f64,
     /// Whether the run was interrupted, and its own `--duration` may have been enough.
     is_cut_short: bool,
 }
@@ -80,7 +80,7 @@ impl ShortRun {
         }
         short.needed_seconds = run.duration_to_measure(measuring_seconds);
         short.is_cut_short = run.measured.producer.interrupted
-            && short.needed_seconds as f64 <= run.info.spec.timing.duration.as_f64();
+            && short.needed_seconds <= run.info.spec.timing.duration.as_f64();
         Some(short)
     }
 
@@ -140,21 +140,15 @@ impl ShortRun {
                     room"
                 .to_owned();
         }
-        try_duration(self.needed_seconds)
+        format!("try {}", duration_flag(self.needed_seconds))
     }
-}
-
-fn try_duration(seconds: u64) -> String {
-    if seconds <= 120 {
-        return format!("try --duration {seconds}s");
-    }
-    format!("try --duration {}m", seconds / 60)
 }
 
 impl Run {
     /// Advises a `--duration` that gives a steady bill.
     pub(crate) fn advice_for_steady_bill(&self) -> String {
-        try_duration(self.duration_to_measure(self.seconds_for_steady_state()))
+        let seconds = self.duration_to_measure(self.seconds_for_steady_state());
+        format!("try {}", duration_flag(seconds))
     }
 
     fn measured_seconds(&self) -> f64 {
@@ -195,17 +189,12 @@ impl Run {
     }
 
     /// A round `--duration`, in seconds, that measures for this long, and for longer than this run.
-    fn duration_to_measure(&self, seconds: f64) -> u64 {
+    fn duration_to_measure(&self, seconds: f64) -> f64 {
         let measured = seconds.max(self.measured_seconds());
         // The warm-up is a share of the whole run, and not of the time after it.
         let default_warmup = usual_warmup_seconds(measured / 0.9);
         let warmup = self.info.spec.timing.warmup_seconds.max(default_warmup);
-        let seconds = (measured + warmup) as u64 + 1;
-        if seconds > 120 {
-            seconds.next_multiple_of(60)
-        } else {
-            seconds.next_multiple_of(10)
-        }
+        round_duration((measured + warmup).floor() + 1.0)
     }
 }
 

@@ -14,6 +14,7 @@ use crate::results::Attempt;
 use crate::results::files::PartialFile;
 use crate::results::files::ownership::SEARCH;
 use crate::spec::assertion::Assertion;
+use crate::spec::duration_flag;
 use crate::spec::{GivenTiming, RunSpec, TransportKind};
 
 /// A confirmation run lasts this many times as long as a trial run.
@@ -119,7 +120,7 @@ impl Capacity {
         if let Some(needed) = duration::needed_duration(objective, &[rate], spec) {
             let scaled_seconds = self.max_time.as_f64() * needed.as_f64() / self.short.as_f64();
             let max_seconds = scaled_seconds.min(Seconds::MAX.as_f64());
-            let flag = duration::duration_flag(needed);
+            let flag = duration_flag(needed.as_f64());
             warning += &format!("; give {flag} --max-seconds {max_seconds:.0}");
         }
         eprint_warning(&warning);

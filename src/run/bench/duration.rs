@@ -10,7 +10,7 @@ use crate::console::terminal::eprint_warning;
 use crate::spec::assertion::Assertion;
 use crate::spec::options::MAX_UNTIL_DECIDED;
 use crate::spec::variant::distinct;
-use crate::spec::{RunSpec, usual_warmup_seconds};
+use crate::spec::{RunSpec, duration_flag, round_duration, usual_warmup_seconds};
 
 /// An undecided run may last this many times as long as its objective needs at least.
 pub(super) const PATIENCE_FACTOR: f64 = 1.5;
@@ -88,7 +88,7 @@ fn rate_with_too_few_messages(
 /// Suggests a sufficient `--duration`, for the end of an error message.
 fn duration_advice(assertions: &[Assertion], rates: &[Rate], spec: &RunSpec) -> String {
     match needed_duration(assertions, rates, spec) {
-        Some(duration) => format!("give {}", duration_flag(duration)),
+        Some(duration) => format!("give {}", duration_flag(duration.as_f64())),
         None => "no run is long enough".to_owned(),
     }
 }
@@ -117,12 +117,7 @@ pub(crate) fn needed_duration(
         seconds = seconds.max(f64::from(spec.topic.producers) / rate.per_second());
     }
 
-    rounded_up(seconds)
-}
-
-fn rounded_up(seconds: f64) -> Option<Seconds> {
-    let unit = if seconds > 120.0 { 60.0 } else { 10.0 };
-    Seconds::try_from((seconds / unit).ceil() * unit).ok()
+    Seconds::try_from(round_duration(seconds)).ok()
 }
 
 /// How long the `rates` have to be measured until each percentile of the `assertions`, and the p99,
@@ -177,14 +172,12 @@ pub(super) fn warn_if_too_short(sweeps: &[Config]) {
             advised_seconds = advised_seconds.max(with_warmup(needed, spec));
         }
     }
-    if !too_short.is_empty()
-        && let Some(advised) = rounded_up(advised_seconds)
-    {
+    if !too_short.is_empty() && advised_seconds <= Seconds::MAX.as_f64() {
         eprint_warning(&format!(
             "a run of {} s has too few commits to call the objective met, so it can only be missed \
              or undecided; give {}",
             distinct(too_short).join(" or "),
-            duration_flag(advised)
+            duration_flag(advised_seconds)
         ));
     }
 }
@@ -203,16 +196,6 @@ fn with_warmup(measured: f64, spec: &RunSpec) -> f64 {
     let default_warmup = usual_warmup_seconds(after_warmup / 0.9).max(joining);
     let warmup = spec.timing.warmup_seconds.max(default_warmup);
     after_warmup + warmup
-}
-
-/// Formats a result of [`needed_duration`] as a `--duration` flag.
-pub(crate) fn duration_flag(duration: Seconds) -> String {
-    let seconds = duration.as_f64();
-    if seconds < 120.0 {
-        format!("--duration {seconds}s")
-    } else {
-        format!("--duration {}m", seconds / 60.0)
-    }
 }
 
 /// The `rates` that an assertion applies to.
