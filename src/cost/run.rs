@@ -131,8 +131,8 @@ impl Deployment {
 /// tie, as on a store whose requests are free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd)]
 pub(crate) struct Expense {
-    usd_per_month: f64,
-    requests_per_second: f64,
+    pub(crate) usd_per_month: f64,
+    pub(crate) requests_per_second: f64,
 }
 
 pub(crate) fn expense(step: &StepReport) -> Expense {

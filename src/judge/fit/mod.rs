@@ -8,7 +8,7 @@ mod model;
 
 use crate::base::measure::Stage;
 use crate::base::units::Rate;
-use crate::cost::{Deployment, LatencyLimit, Traffic};
+use crate::cost::{Deployment, Expense, LatencyLimit, Traffic};
 use crate::judge::Run;
 use crate::judge::assessment::Decision;
 use crate::results::result::Outcome;
@@ -104,9 +104,10 @@ impl Fitter {
     pub(crate) fn new(info: &RunInfo, rates: &[Rate]) -> Option<Self> {
         let mut limits = info.goals.conditions();
         limits.retain(|condition| condition.latency_limit().is_some());
-        let has_limit = |rate: &&Rate| limits.iter().any(|limit| limit.applies_to(**rate));
-        let rate = *rates.iter().filter(has_limit).max()?;
         limits.retain(|limit| rates.iter().any(|&rate| limit.applies_to(rate)));
+        let mut limited_rates = rates.to_vec();
+        limited_rates.retain(|&rate| limits.iter().any(|limit| limit.applies_to(rate)));
+        let rate = limited_rates.into_iter().max()?;
 
         let spec = &info.spec;
         let producers_per_table = spec.topic.producers / spec.topic.tables;
@@ -179,28 +180,36 @@ impl Fitter {
     /// A shorter interval after a run that didn't clearly meet a limit on latency; `None` if it
     /// did, or if a shorter interval wouldn't help.
     pub(crate) fn corrected(&self, run: &Run) -> Option<Fit> {
-        let highest = |limit: &Assertion| limit.highest_seconds(&run.measured);
-        let is_missed = |limit: &Assertion| highest(limit) >= limit.max_seconds();
-        if run.outcome() != Outcome::Sustained || !self.limits.iter().any(is_missed) {
+        let may_miss = self.limits.iter().any(|limit| reaches(run, limit));
+        let is_at_its_best = run.info.origin.fit == Some(Fitted::Shortest);
+        if run.outcome() != Outcome::Sustained || !may_miss || is_at_its_best {
             return None;
         }
-        let current = interval_seconds(run);
-        let by_confidence = self.interval_for(|limit, share| {
-            let latency = highest(limit).unwrap_or(0.0) / CONFIDENCE_FACTOR;
-            store_seconds(run, share, latency)
-        });
-        let mut seconds = by_confidence.clamp(MOST_FOR_DOUBT * current, LEAST_CORRECTION * current);
-        if run.assessment.decision() == Decision::Missed {
-            let by_value =
-                self.interval_for(|limit, share| store_seconds(run, share, measured(run, limit)));
-            seconds = seconds.min(by_value);
+        let mut fit = self.fit(run, self.corrected_seconds(run));
+        if fit.seconds() >= interval_seconds(run) {
+            return None;
         }
-        let mut fit = self.fit(run, seconds);
         if fit.fitted == Fitted::Longest {
             fit.fitted = Fitted::Corrected;
         }
-        let is_at_its_best = run.info.origin.fit == Some(Fitted::Shortest);
-        (fit.seconds() < current && !is_at_its_best).then_some(fit)
+        Some(fit)
+    }
+
+    /// The interval at which the confidence intervals of a run would lie within its limits. Only a
+    /// decided miss takes it far below the run's own.
+    fn corrected_seconds(&self, run: &Run) -> f64 {
+        let current = interval_seconds(run);
+        let by_confidence = self.interval_for(|limit, share| {
+            let highest = limit.highest_seconds(&run.measured).unwrap_or(0.0);
+            store_seconds(run, share, highest / CONFIDENCE_FACTOR)
+        });
+        let seconds = by_confidence.clamp(MOST_FOR_DOUBT * current, LEAST_CORRECTION * current);
+        if run.assessment.decision() != Decision::Missed {
+            return seconds;
+        }
+        let by_value =
+            self.interval_for(|limit, share| store_seconds(run, share, measured(run, limit)));
+        seconds.min(by_value)
     }
 
     /// The longest interval within all limits. `store_seconds` gets a limit and the share of the
@@ -274,16 +283,17 @@ impl Fitter {
         grouped.group_commit = GroupCommit::On;
         grouped.commit_seconds = (alone_seconds - group_delay(round_trips)).max(MIN_SECONDS);
 
-        // The number of requests decides on a store that doesn't charge for them.
-        let expense = |deployment: &Deployment| {
-            let rate = deployment.billed_rate(self.rate);
-            let traffic = deployment.least_traffic_at(rate, &Traffic::default());
-            (
-                deployment.charges(&traffic).total(),
-                traffic.load().requests(),
-            )
-        };
-        Some(grouped.suits_group_commit(self.rate) && expense(&grouped) < expense(&alone))
+        let is_cheaper = self.expense(&grouped) < self.expense(&alone);
+        Some(grouped.suits_group_commit(self.rate) && is_cheaper)
+    }
+
+    fn expense(&self, deployment: &Deployment) -> Expense {
+        let rate = deployment.billed_rate(self.rate);
+        let traffic = deployment.least_traffic_at(rate, &Traffic::default());
+        Expense {
+            usd_per_month: deployment.charges(&traffic).total(),
+            requests_per_second: traffic.load().requests(),
+        }
     }
 }
 
@@ -316,6 +326,11 @@ fn interval_seconds(run: &Run) -> f64 {
 
 fn falls_behind(run: &Run) -> bool {
     run.outcome() != Outcome::Sustained && !run.measured.tentative
+}
+
+/// Whether the confidence interval of a run's latency reaches this limit.
+fn reaches(run: &Run, limit: &Assertion) -> bool {
+    limit.highest_seconds(&run.measured) >= limit.max_seconds()
 }
 
 /// The latency that a condition limits, in seconds, however few messages lie beyond it.

@@ -25,15 +25,16 @@ impl Findings {
                         "a first run at a longer interval didn't clearly meet the objective";
                     self.conditions.add_about(sweep.label(), clause);
                 }
-                Some(Fitted::Shortest) => self.statements.extend(best_case(run)),
+                Some(Fitted::Shortest) => self.statements.extend(why_no_interval_helps(run)),
                 Some(Fitted::Longest) | None => {}
             }
         }
     }
 }
 
-/// Says how fast the store is at best; `None` unless it misses a limit on latency even then.
-fn best_case(run: &Run) -> Option<String> {
+/// Says how fast the store is at best, or that a shorter interval would only add to the races of
+/// the producers. Returns `None` unless the run misses a limit on latency.
+fn why_no_interval_helps(run: &Run) -> Option<String> {
     if run.outcome() != Outcome::Sustained {
         return None;
     }
