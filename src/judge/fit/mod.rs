@@ -14,6 +14,7 @@ use crate::judge::assessment::Decision;
 use crate::results::result::Outcome;
 use crate::spec::GroupCommit;
 use crate::spec::assertion::Assertion;
+use crate::spec::client::Client;
 use crate::spec::info::{Fitted, RunInfo};
 use crate::spec::options::CommitInterval;
 
@@ -33,6 +34,9 @@ const LEAST_CORRECTION: f64 = 0.95;
 /// One stall, or a busy machine, can add seconds to the tail. So an undecided run shortens the
 /// interval only to this share.
 const MOST_FOR_DOUBT: f64 = 0.75;
+/// The `deltalake` library lists the log before and after each commit. On modelled S3, its producers
+/// therefore begin to race at an interval that is this factor longer than ours.
+const LIBRARY_FACTOR: f64 = 1.7;
 /// No store commits often enough to gain from a shorter interval.
 const MIN_SECONDS: f64 = 0.005;
 
@@ -66,6 +70,7 @@ pub(crate) struct Fitter {
     limits: Vec<Assertion>,
     /// Set if the fit chooses group commit too.
     deployment: Option<Deployment>,
+    is_library: bool,
     producers_per_table: u16,
     /// The messages a second that each table gets.
     messages_per_table: f64,
@@ -119,6 +124,7 @@ impl Fitter {
             rate,
             limits,
             deployment,
+            is_library: spec.client() == Some(Client::Deltalake),
             producers_per_table,
             messages_per_table: rate.per_second() / f64::from(spec.topic.tables),
         })
@@ -256,13 +262,16 @@ impl Fitter {
         // a single producer. A producer among others reads their commits, and repeats its own if it
         // loses a race, so messages pile up unless each commit has the time of all four requests.
         let may_race = self.producers_per_table > 1 && self.messages_per_table * round_trips > 1.0;
-        let seconds = if has_group_commit {
+        let mut seconds = if has_group_commit {
             0.8 * round_trips
         } else if may_race {
             f64::from(self.producers_per_table) * round_trips
         } else {
             0.4 * round_trips
         };
+        if self.is_library {
+            seconds *= LIBRARY_FACTOR;
+        }
         MIN_SECONDS.max(seconds)
     }
 
@@ -358,4 +367,23 @@ fn store_seconds(run: &Run, share: f64, latency: f64) -> f64 {
         longest_wait = longest_wait.min(sealed.p99_us as f64 / 0.99e6);
     }
     (latency - share * longest_wait).max(0.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::tests::info_of;
+
+    /// On modelled S3, three producers of the library race at 550 ms, and don't at 700 ms.
+    #[test]
+    fn the_library_gets_no_interval_at_which_its_producers_race() {
+        let mut info = info_of("--client deltalake --producers 3");
+        info.goals.slo = vec!["p99<1s".to_owned()];
+        let fitter = Fitter::new(&info, &["6000".parse().unwrap()]).unwrap();
+
+        let round_trips = 0.133;
+        let fit = fitter.with_best_commits(0.3, round_trips, false);
+
+        assert!((600..=700).contains(&fit.interval_ms), "{fit:?}");
+    }
 }
