@@ -335,7 +335,8 @@ pub(crate) fn planned_for_table(producers: &[Process<Produced>], table: u16) -> 
         .sum()
 }
 
-/// A slow or stalled store stretches the commit interval, which makes a run seem cheap.
+/// A slow or stalled store stretches the commit interval, and a fast store gets a longer one from
+/// `fit`. Both make a run seem cheap.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct FewerCommits {
     pub(crate) measured_per_second: f64,
@@ -343,6 +344,10 @@ pub(crate) struct FewerCommits {
     pub(crate) expected_per_second: f64,
     /// The bill with the expected commits. It is calculated.
     pub(crate) usd_per_month: f64,
+    /// Set if the commits are those of this shorter interval, which the priced store would need to
+    /// meet the objective.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) priced_interval_ms: Option<u64>,
 }
 
 /// A change of the latency from one level to another, as when the store gets slower and stays so.

@@ -202,6 +202,10 @@ pub(crate) struct PriceBasis {
     /// that is written or read. They count as requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kms_per_million: Option<f64>,
+    /// The commit interval that `fit` gives on the model of the priced store, in milliseconds. It is
+    /// set if the interval is fitted to another store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) priced_interval_ms: Option<u64>,
     /// What the estimate of Kafka's cost assumes.
     #[serde(default)]
     pub(crate) kafka_prices: KafkaPrices,

@@ -106,6 +106,31 @@ fn the_limit_of_a_lower_rate_shortens_the_interval_too() {
 }
 
 #[test]
+fn a_fit_to_a_faster_store_is_billed_for_the_interval_that_s3_would_need() {
+    let options = "--rate 20 --slo p75<500ms --commit-interval fit --duration 60s --json";
+    let bench = |store: &str| s3mq(&format!("bench {options} {store}")).run();
+
+    let on_s3 = bench("--store-model s3-standard");
+    let on_minio = bench("--store-model minio-lan --prices s3-standard");
+    let unpriced = bench("--store-model minio-lan");
+
+    let s3_usd = json_lines(on_s3.exits(0))[0]["bill_usd_per_month"]
+        .as_f64()
+        .unwrap();
+    let row = json_lines(on_minio.exits(0)).remove(0);
+    let counted_usd = row["bill_usd_per_month"].as_f64().unwrap();
+    let billed_usd = row["bill_with_all_commits_usd_per_month"].as_f64().unwrap();
+    assert!(counted_usd < 0.8 * s3_usd, "{counted_usd} {s3_usd}");
+    assert!(
+        (billed_usd / s3_usd - 1.0).abs() < 0.1,
+        "{billed_usd} {s3_usd}"
+    );
+    let report = Finished::report_text(&on_minio.path("benchmark-results"));
+    assert!(report.contains("S3 would need a commit interval of about"));
+    assert!(unpriced.exits(0).result(20)["result"]["fewer_commits"].is_null());
+}
+
+#[test]
 fn a_dry_run_of_a_fit_needs_no_model_and_names_the_trials() {
     let bench = s3mq("bench --rate 20 --slo p99<1s --commit-interval fit --dry-run").run();
 

@@ -15,13 +15,24 @@ const BILL_TOLERANCE: f64 = 0.03;
 
 impl Deployment {
     /// Returns the bill with all commits, if a sustained run made clearly too few.
-    pub(crate) fn fewer_commits(&self, step: &StepReport) -> Option<FewerCommits> {
+    /// `priced_interval_ms` is the longest interval that the priced store may have.
+    pub(crate) fn fewer_commits(
+        &self,
+        step: &StepReport,
+        priced_interval_ms: Option<u64>,
+    ) -> Option<FewerCommits> {
         let is_sustained = step.verdict.outcome == Outcome::Sustained;
         if self.has_auto_interval || step.bill.is_none() || !is_sustained {
             return None;
         }
+        let priced_interval_ms =
+            priced_interval_ms.filter(|&ms| ms as f64 / 1e3 < self.commit_seconds);
+        let mut priced = self.clone();
+        if let Some(ms) = priced_interval_ms {
+            priced.commit_seconds = ms as f64 / 1e3;
+        }
         let seconds = step.producer.sending_seconds;
-        let expected = self.expected_writes(step);
+        let expected = priced.expected_writes(step);
         let falls_short =
             (step.producer.commits as f64) < (1.0 - COMMIT_TOLERANCE) * expected.commits;
         if !falls_short {
@@ -41,12 +52,13 @@ impl Deployment {
         };
         // Missed polls and conflicts come on top of the least bill.
         let overhead_usd = counted_usd(step) - self.least_usd(step.rate, &traffic, billed);
-        let usd_per_month = self.least_usd(step.rate, &traffic, all) + overhead_usd.max(0.0);
+        let usd_per_month = priced.least_usd(step.rate, &traffic, all) + overhead_usd.max(0.0);
         let matters = usd_per_month > (1.0 + BILL_TOLERANCE) * counted_usd(step);
         matters.then_some(FewerCommits {
             measured_per_second: traffic.entries.objects,
             expected_per_second: all.commits,
             usd_per_month,
+            priced_interval_ms,
         })
     }
 

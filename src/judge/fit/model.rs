@@ -1,4 +1,4 @@
-//! Calculates the store's part of the latency from a store model, for a plan.
+//! Calculates the store's part of the latency from a store model, without a trial.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,8 @@ use crate::spec::info::{RunInfo, StoreModel};
 const ROUNDS: usize = 4;
 
 impl Fitter {
-    /// The settings that would fit on the store model of `info`; `None` if it has no model.
-    pub(crate) fn on_model(&self, info: &RunInfo) -> Option<Fit> {
-        let model = info.environment.store_model.as_ref()?;
+    /// The settings that would fit on a store `model`; `None` for a run on Kafka.
+    pub(crate) fn on_model(&self, model: &StoreModel, info: &RunInfo) -> Option<Fit> {
         let deployment = Deployment::of_run(info)?;
         let operation = |name| Operation::of(model, name);
         let commit = operation("put-conditional");

@@ -7,6 +7,7 @@ use strum::EnumDiscriminants;
 use super::finding_list::{Entry, FindingList};
 use super::short_run::ShortRun;
 use crate::base::amounts::{dollars, dollars_between, latency};
+use crate::base::units::grouped;
 use crate::cost::BillRange;
 use crate::judge::search::AtLeast;
 use crate::results::hosts::HostNames;
@@ -56,6 +57,10 @@ pub(super) enum Caveat {
     FewerCommits(Option<FewerCommits>),
     /// Like `FewerCommits`, for an answer without dollars.
     StretchedInterval,
+    /// The interval was fitted to a faster store than the one whose prices are shown.
+    ShorterOnPricedStore {
+        interval_ms: u64,
+    },
     ShortRun(ShortRun),
     /// The cost differs between the three thirds of the run. The range goes from the cheapest third
     /// to the most expensive.
@@ -92,6 +97,10 @@ impl Caveat {
             Self::StretchedInterval => {
                 "the store was too slow for the commit interval, so the run made fewer commits"
             }
+            Self::ShorterOnPricedStore { interval_ms } => &format!(
+                "S3 would need a commit interval of about {} ms, so the higher bill counts",
+                grouped(*interval_ms)
+            ),
             Self::ShortRun(_) => "the run is too short",
             Self::UnevenCost(_) => "the run is too uneven to be sure of the cost (~)",
             Self::UnevenRequests => "the run is too uneven to be sure of the requests (~)",
@@ -105,6 +114,7 @@ impl Caveat {
         match self {
             Self::Loss(_)
             | Self::StretchedInterval
+            | Self::ShorterOnPricedStore { .. }
             | Self::Machine { evidence: None, .. }
             | Self::FewerCommits(None)
             | Self::UnevenCost(None)

@@ -295,16 +295,22 @@ impl Findings {
                     caveats.push(Caveat::UnevenCost(bills))
                 }
                 CostDoubt::Uneven(_) => caveats.push(Caveat::UnevenRequests),
-                CostDoubt::FewerCommits(fewer) if run.shows_dollars => {
-                    caveats.push(Caveat::FewerCommits(Some(fewer)));
-                }
-                CostDoubt::FewerCommits(_) => caveats.push(Caveat::StretchedInterval),
+                CostDoubt::FewerCommits(fewer) => caveats.push(match fewer.priced_interval_ms {
+                    Some(interval_ms) => Caveat::ShorterOnPricedStore { interval_ms },
+                    None if run.shows_dollars => Caveat::FewerCommits(Some(fewer)),
+                    None => Caveat::StretchedInterval,
+                }),
                 CostDoubt::TooShort => {}
             }
         }
         for caveat in caveats {
             // A figure that is too low misleads wherever the table shows it.
-            let is_too_low = matches!(caveat, Caveat::FewerCommits(_) | Caveat::StretchedInterval);
+            let is_too_low = matches!(
+                caveat,
+                Caveat::FewerCommits(_)
+                    | Caveat::StretchedInterval
+                    | Caveat::ShorterOnPricedStore { .. }
+            );
             if may_change_answer || is_too_low {
                 self.caveats.add_about(subject.clone(), caveat);
             } else {

@@ -8,17 +8,22 @@ use super::prices::{KnownStore, record_prices};
 use super::setup::VariantSetup;
 use crate::base::exit::{Failure, interrupted};
 use crate::cli::VERSION;
+use crate::cli::flags::store_model::described;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::cli::store_access::{measure_access, traits_of};
 use crate::console::terminal::{print_faults, print_wrapped};
+use crate::cost::Tariff;
+use crate::judge::fit::Fitter;
+use crate::judge::shows_dollars;
 use crate::results::hosts::StoreAccess;
+use crate::run::bench::Config;
 use crate::run::launch::local::StoreFlags;
-use crate::spec::info::RunInfo;
+use crate::spec::info::{Fitted, RunInfo};
 use crate::spec::options::value_name;
 use crate::spec::store::{StoreKind, StoreTraits};
 use crate::transport::delta::{Tables, fault_counts};
 use s3mq_queue::storage::{self, Backend, Credentials, Prefix, Store, UploadSettings};
-use s3mq_server::Server;
+use s3mq_server::{Model, Server};
 
 /// The store of a bench, once it is connected.
 pub(super) struct ConnectedStore {
@@ -57,8 +62,28 @@ impl ConnectedStore {
             server_header: server_header.as_deref(),
             calls_kms: hosts.iter().any(|host| host.calls_kms),
         };
-        record_prices(info, &variant.prices, &known)
+        record_prices(info, &variant.prices, &known)?;
+
+        if variant.args.transport.has_kafka() || shows_dollars(info, &info.goals) {
+            let interval_ms = fit_on_priced_store(&variant.config);
+            variant.config.info.price_basis.priced_interval_ms = interval_ms;
+        }
+        Ok(())
     }
+}
+
+/// The commit interval that the store whose prices are shown would need, by its model. A fit to a
+/// faster store is longer, so its bill would be too low for the priced store.
+fn fit_on_priced_store(config: &Config) -> Option<u64> {
+    let info = &config.info;
+    let tariff = Tariff::new(info);
+    if config.fit.is_none() || tariff.is_on_priced_store {
+        return None;
+    }
+    let model = Model::built_in(tariff.priced_store?.model()?).ok()??;
+    let fit = Fitter::new(info, &config.rates)?.on_model(&described(&model), info)?;
+    let meets_objective = fit.fitted == Fitted::Longest;
+    meets_objective.then_some(fit.interval_ms)
 }
 
 impl SetupArgs {

@@ -129,7 +129,8 @@ fn fit_to_model(config: &mut Config, is_dry_run: bool) -> Result<(), Failure> {
     else {
         return Ok(());
     };
-    let mut fit = fitter.on_model(&config.info);
+    let model = config.info.environment.store_model.as_ref();
+    let mut fit = model.and_then(|model| fitter.on_model(model, &config.info));
     if is_dry_run {
         fit = fit.or(Some(fitter.with_instant_store()));
     }
