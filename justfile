@@ -65,11 +65,6 @@ figures *parts="":
 [group('measuring')]
 recording: (figures "sample")
 
-# What the queue costs over plain requests, on the store that the environment names; rewrites BENCHMARKS.md. --rounds 6 or more gives intervals
-[group('measuring')]
-layers *flags="":
-    RUSTFLAGS= cargo run --release --config benches/layers/optimized.toml -p s3mq-layers -- --page BENCHMARKS.md {{flags}}
-
 # Latency against the round trips of MinIO; --beside BINARY lets another build take turns
 [group('measuring')]
 floor *flags="":

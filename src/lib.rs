@@ -2,8 +2,7 @@
 //! `s3mq-queue`, and the embedded store is the crate `s3mq-server`. ARCHITECTURE.md describes how
 //! they are put together.
 //!
-//! This crate has no API. Its hidden modules serve the binary, the tests, the fuzz targets and
-//! `benches/layers`.
+//! This crate has no API. Its hidden items serve the binary, the tests and the fuzz targets.
 
 mod base;
 #[doc(hidden)]
@@ -15,14 +14,15 @@ mod fixtures;
 #[doc(hidden)]
 pub mod fuzz;
 mod judge;
-#[doc(hidden)]
-pub mod layers;
 mod report;
 mod results;
 mod run;
 mod spec;
 mod tools;
 mod transport;
+
+#[doc(hidden)]
+pub use base::system::machine::Machine;
 
 // Linked only for the features that it asks of other crates.
 use s3mq_features as _;

@@ -40,6 +40,7 @@ from . import (
     kafka,
     kafka_bytes,
     many,
+    models,
     month,
     old,
     pathway,
@@ -48,7 +49,6 @@ from . import (
     sample,
     schemes,
     short,
-    small,
     subscriptions,
     sweep,
 )
@@ -59,8 +59,7 @@ RESULTS = ROOT / "benches" / "results"
 README, MEASUREMENTS, BENCHMARKS = "README.md", "docs/measurements.md", "BENCHMARKS.md"
 # Stands for the page of a part whose tables are only printed.
 NO_PAGE = ""
-# s3mq-layers writes the block of the part `layers` itself.
-BLOCK = re.compile(r"(<!-- begin: written by `just figures (?!layers`)(\S+)` -->).*?(?=<!-- end -->)", re.DOTALL)
+BLOCK = re.compile(r"(<!-- begin: written by `just figures (\S+)` -->).*?(?=<!-- end -->)", re.DOTALL)
 # These variables would choose another store or change an option.
 AMBIENT = ("S3MQ_", "MINIO_S3_", "AWS_", "COLUMNS")
 
@@ -113,7 +112,7 @@ PARTS = {
         servers=(KAFKA,),
     ),
     "sample": Part(sample.measure, {README: sample.render}, {"seconds": 7}),
-    "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}),
+    "models": Part(models.measure, {MEASUREMENTS: models.render}, {"seconds": 30}),
     "deltalake": Part(
         clients.measure, {MEASUREMENTS: clients.render}, {"seconds": 300, "versions": 10_000}, {"versions": 50}
     ),
@@ -197,7 +196,6 @@ PARTS = {
     "java-client": Part(
         java_client.measure, {NO_PAGE: java_client.render}, {"seconds": P99_SECONDS}, servers=(KAFKA,)
     ),
-    "layers": Part(small.layers, {}, {"seconds": 1, "rounds": 6}),
     "calibration": Part(calibration.measure, {NO_PAGE: calibration.render}, {"seconds": 4, "repeats": 2}),
     "kafka": Part(kafka.measure, {NO_PAGE: kafka.render}, servers=(KAFKA,)),
     "kafka-bytes": Part(kafka_bytes.measure, {NO_PAGE: kafka_bytes.render}, {"seconds": 6}, servers=(KAFKA,)),
@@ -260,8 +258,6 @@ def build(names: list[str]) -> Path:
     cargo = ["cargo", "build", "--release"]
     has_kafka = any(KAFKA in PARTS[name].servers for name in names)
     output(*cargo, *(["--features=kafka"] if has_kafka else []))
-    if "layers" in names:
-        output(*cargo, "--package=s3mq-layers", "--config=benches/layers/optimized.toml")
     if "code-cost" in names:
         output(*cargo, "--package=s3mq", "--package=s3mq-calls")
     return Path(target_directory(), "release", "s3mq")

@@ -5,8 +5,6 @@ import os
 import pickle
 import re
 import shlex
-import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -21,7 +19,6 @@ from unittest.mock import patch
 ROOT = Path(__file__).resolve().parents[2]
 SCRIPTS = ROOT / "scripts"
 MINIO, KAFKA = (str(SCRIPTS / f"with-{server}.sh") for server in ("minio", "kafka"))
-SEAWEEDFS_PORT = "8343"
 RSS_UNIT_BYTES = 1 if sys.platform == "darwin" else 1024
 
 # Marks the figures of the binary that `--beside` names.
@@ -63,20 +60,6 @@ def within(wrappers: Sequence[str], function: Callable[..., Json], *arguments: o
         call.write_bytes(pickle.dumps((function, arguments)))
         subprocess.run([*wrappers, sys.executable, "-m", "benches.figures.call", call], cwd=ROOT, check=True)
         return pickle.loads(call.read_bytes())
-
-
-@contextmanager
-def seaweedfs() -> Iterator[None]:
-    """Runs an empty SeaweedFS, and puts the variables that reach it into the environment."""
-    directory = ROOT / "target" / "seaweedfs"
-    exports = output(SCRIPTS / "servers/start-seaweedfs.sh", directory, SEAWEEDFS_PORT)
-    variables = dict(re.findall(r"(\w+)=(\S+)", exports))
-    try:
-        with patch.dict(os.environ, variables):
-            yield
-    finally:
-        os.kill(int(variables["S3MQ_SEAWEEDFS_PID"]), signal.SIGKILL)
-        shutil.rmtree(directory / "data", ignore_errors=True)
 
 
 class Process:

@@ -27,7 +27,7 @@ check_same_features() {
   fi
 }
 
-for package in s3mq s3mq-calls s3mq-layers s3mq-python s3mq-simulated timezones; do
+for package in s3mq s3mq-calls s3mq-python s3mq-simulated timezones; do
   check_same_features $package normal,build
   check_same_features $package normal,build,dev
 done

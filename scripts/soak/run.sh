@@ -18,7 +18,7 @@ all_steps() {
   step generators      # generated sequences of whole commands, with new seeds
   step test-ignored    # the ignored tests, with those that CI skips
   step test-long       # the tests that take minutes each
-  step test-examples   # the tests of the layers and of the example of time zones
+  step test-examples   # the tests of the example of time zones
   step seaweedfs       # a bench on SeaweedFS, whose figures are recomputed
   step ceph            # the main uses on Ceph
   step versitygw       # the main uses on versitygw; needs Go
@@ -91,7 +91,7 @@ step_test-long() {
 
 step_test-examples() {
   use_minio
-  cargo test-quick --no-fail-fast -p s3mq-layers -p timezones -- --include-ignored
+  cargo test-quick --no-fail-fast -p timezones -- --include-ignored
 }
 
 step_seaweedfs() {

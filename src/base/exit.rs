@@ -62,7 +62,7 @@ impl Failure {
 }
 
 /// The failure of a command that was interrupted.
-pub fn interrupted() -> Failure {
+pub(crate) fn interrupted() -> Failure {
     Failure {
         exit: Exit::Interrupted,
         message: "interrupted".to_owned(),

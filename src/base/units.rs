@@ -374,7 +374,7 @@ impl fmt::Display for Seconds {
 }
 
 /// Formats a count with thousands separators: `1234567` becomes `1,234,567`.
-pub fn grouped(count: u64) -> String {
+pub(crate) fn grouped(count: u64) -> String {
     indicatif::HumanCount(count).to_string()
 }
 

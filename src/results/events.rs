@@ -243,7 +243,7 @@ pub(crate) enum MarkKind {
 
 /// The outcomes of the checkpoints that were due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct CheckpointCounts {
+pub(crate) struct CheckpointCounts {
     /// Checkpoints that were written.
     pub made: u64,
     /// Checkpoints that failed because of the store or delta-rs.
@@ -281,7 +281,7 @@ pub(crate) struct ProducerTimes {
 /// What one producer did, or several together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[cfg_attr(test, derive(Default))]
-pub struct ProducerSummary {
+pub(crate) struct ProducerSummary {
     /// Messages that the producer was asked to send. With `--rate max` and a duration, the messages
     /// that it sent.
     pub planned: u64,
@@ -357,7 +357,7 @@ pub struct ProducerSummary {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(test, derive(Default))]
-pub enum Ended {
+pub(crate) enum Ended {
     /// The number of `--expected-messages` was reached.
     Expected,
     /// All of `--producers` ended their streams.
@@ -376,7 +376,7 @@ pub enum Ended {
 
 impl Ended {
     /// Whether the consumer received everything that it was to receive.
-    pub fn has_all(self) -> bool {
+    pub(crate) fn has_all(self) -> bool {
         matches!(self, Self::Expected | Self::EndOfStream)
     }
 }
@@ -384,7 +384,7 @@ impl Ended {
 /// A producer epoch that had not ended when a consumer had received all the ends of streams that it
 /// waited for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct OpenStream {
+pub(crate) struct OpenStream {
     /// The producer's id and epoch.
     #[serde(flatten)]
     pub by: ProducerEpoch,
@@ -410,7 +410,7 @@ pub(crate) struct Consumed {
 /// What one consumer received, or several together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[cfg_attr(test, derive(Default))]
-pub struct ConsumerSummary {
+pub(crate) struct ConsumerSummary {
     /// Why the consumer ended.
     pub ended: Ended,
     /// Messages delivered.
@@ -489,7 +489,7 @@ pub struct ConsumerSummary {
 
 /// What a consumer of a subscription did, or several together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct SubscriptionSummary {
+pub(crate) struct SubscriptionSummary {
     /// What the consumer did.
     #[serde(flatten)]
     pub activity: Activity,
@@ -499,7 +499,7 @@ pub struct SubscriptionSummary {
 
 impl SubscriptionSummary {
     /// Adds up the summaries of two consumers.
-    pub fn and(self, other: Self) -> Self {
+    pub(crate) fn and(self, other: Self) -> Self {
         let mut ours = self.activity;
         let theirs = other.activity;
         for (reason, seconds) in theirs.waited_seconds {
@@ -526,7 +526,7 @@ impl SubscriptionSummary {
 
     /// Explains the main reason for which consumers waited, in a sentence; `None` if they didn't
     /// wait.
-    pub fn diagnosis(&self) -> Option<String> {
+    pub(crate) fn diagnosis(&self) -> Option<String> {
         let waited = &self.activity.waited_seconds;
         let reason = self.longest_wait()?;
         let percent = 100.0 * waited[&reason] / waited.values().sum::<f64>();
@@ -564,7 +564,7 @@ fn explanation(reason: WaitReason) -> &'static str {
 
 /// How a consumer caught up with the messages that were sent during its pause.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct PauseSummary {
+pub(crate) struct PauseSummary {
     /// When the pause ended, in Unix microseconds.
     pub ended_us: i64,
     /// How long the pause took, in seconds.
@@ -591,7 +591,7 @@ pub struct PauseSummary {
 
 impl ConsumerSummary {
     /// The number of committed messages that the consumer skipped.
-    pub fn lost(&self) -> u64 {
+    pub(crate) fn lost(&self) -> u64 {
         self.integrity.lost() + self.lost_untracked
     }
 
@@ -626,7 +626,7 @@ impl ConsumerSummary {
     }
 
     /// Whether every committed message came once, in order and readable.
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.integrity.duplicated() == 0 && self.is_whole_apart_from_duplicates()
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// What each folder may import: the folders after its colon, and all that those may import. A row
 /// names only rows above it, so there can be no cycle.
-const LAYERS: [&str; 20] = [
+const LAYERS: [&str; 19] = [
     "base:",
     "spec: base",
     "results: spec",
@@ -27,8 +27,7 @@ const LAYERS: [&str; 20] = [
     "run:",
     "cli: run/bench tools",
     "fuzz: cli",
-    "layers: run/roles",
-    "lib:",
+    "lib: base",
     "main:",
 ];
 

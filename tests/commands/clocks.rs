@@ -1,6 +1,5 @@
 //! Clocks that disagree: what they make impossible is counted, never hidden.
 
-use s3mq::layers::Payload;
 use serde_json::Value;
 
 use crate::support::store::Store;
@@ -8,9 +7,8 @@ use crate::support::store::Store;
 /// Sends 300 test messages that are due this many microseconds from now, and consumes them.
 fn consume_messages_due_in(us: i64) -> Value {
     let store = Store::start();
-    let mut message = Vec::new();
-    let mut payload = Payload::new(None, Default::default(), 1);
-    payload.write(s3mq_clock::wall_us() + us, &mut message);
+    let due_us = s3mq_clock::wall_us() + us;
+    let message = format!("{}.{:06}", due_us / 1_000_000, due_us % 1_000_000).into_bytes();
 
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let queue = store.queue("clocks").await;

@@ -1,10 +1,8 @@
 //! The figures against an independent computation, and the results against the published schema.
 
-use std::path::Path;
-
 use serde_json::Value;
 
-use crate::support::oracle::{Results, assert_of_schema};
+use crate::support::oracle::Results;
 
 #[test]
 #[ignore = "needs Python"]
@@ -131,11 +129,4 @@ fn the_oracle_finds_a_wrong_figure_in_any_file() {
     // A message that was received in the second interval came in the first.
     results.disagree_with("200.intervals.csv", "\n1.000000,", "\n1.000000,1");
     results.disagree_with("200.hlog", "Tag=e2e,", "Tag=other,");
-}
-
-#[test]
-#[ignore = "needs Python"]
-fn the_committed_layers_are_of_their_schema() {
-    let results = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/results/layers.json");
-    assert_of_schema("layers.schema.json", &[results]);
 }

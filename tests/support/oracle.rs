@@ -160,7 +160,7 @@ impl Results {
 }
 
 /// Checks JSON files against a schema of ours.
-pub(crate) fn assert_of_schema(schema: &str, files: &[PathBuf]) {
+fn assert_of_schema(schema: &str, files: &[PathBuf]) {
     let script = r#"
 import json, pathlib, sys
 from jsonschema import Draft202012Validator

@@ -56,7 +56,7 @@ pub(crate) fn copy_results(release: &str, name: &str, to: &Path) {
 
     let result_path = to.join("100.json");
     let mut result = json(&result_path);
-    result["run"]["machine"] = serde_json::to_value(s3mq::layers::Machine::this()).unwrap();
+    result["run"]["machine"] = serde_json::to_value(s3mq::Machine::this()).unwrap();
     if let Some(profile) = result["run"].get_mut("build_profile") {
         *profile = build_profile().into();
     }

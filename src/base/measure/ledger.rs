@@ -220,22 +220,15 @@ impl<K: Ord + Copy> Ledger<K> {
 
 /// The account of every stream, for a result. Its sums are over all streams.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Integrity<K> {
+pub(crate) struct Integrity<K> {
     /// One row per stream.
     pub streams: Vec<StreamIntegrity<K>>,
 }
 
 impl<K: Ord + Copy> Integrity<K> {
     /// Merges the counts of consumers that shared the streams. A message is lost if no consumer
-    /// received it.
-    pub fn of_parts(parts: Self) -> Self {
-        let has_drained = true;
-        Self::of_group(parts, has_drained)
-    }
-
-    /// Like `of_parts`, for a group that may not have finished reading. If `has_drained` is false,
-    /// a message that no consumer got may still be waiting, so it counts as lost only if a consumer
-    /// reported the loss.
+    /// received it. If `has_drained` is false, such a message may still be waiting, so it counts as
+    /// lost only if a consumer reported the loss.
     pub(crate) fn of_group(parts: Self, has_drained: bool) -> Self {
         let mut streams: BTreeMap<K, Vec<StreamIntegrity<K>>> = BTreeMap::new();
         for part in parts.streams {
@@ -341,29 +334,29 @@ fn inclusive(range: &Range<u64>) -> (u64, u64) {
 
 impl<K> Integrity<K> {
     /// Messages that were expected but not received.
-    pub fn lost(&self) -> u64 {
+    pub(crate) fn lost(&self) -> u64 {
         self.streams.iter().map(|stream| stream.lost).sum()
     }
 
     /// The number of duplicate deliveries.
-    pub fn duplicated(&self) -> u64 {
+    pub(crate) fn duplicated(&self) -> u64 {
         self.streams.iter().map(|stream| stream.duplicated).sum()
     }
 
     /// Messages that were received after a later one of their stream.
-    pub fn out_of_order(&self) -> u64 {
+    pub(crate) fn out_of_order(&self) -> u64 {
         self.streams.iter().map(|stream| stream.out_of_order).sum()
     }
 
     /// The number of messages whose sequence numbers lie past the announced end of their stream.
-    pub fn beyond_end(&self) -> u64 {
+    pub(crate) fn beyond_end(&self) -> u64 {
         self.streams.iter().map(|stream| stream.beyond_end).sum()
     }
 }
 
 /// One stream's account, for a result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct StreamIntegrity<K> {
+pub(crate) struct StreamIntegrity<K> {
     /// Which stream.
     pub stream: K,
     /// Messages received, duplicates included.
@@ -480,7 +473,8 @@ mod tests {
         };
         let whole = |parts: &[&[Range<u64>]]| {
             let streams = parts.iter().map(|ranges| part(ranges)).collect();
-            let whole = Integrity::of_parts(Integrity { streams });
+            let has_drained = true;
+            let whole = Integrity::of_group(Integrity { streams }, has_drained);
             (whole.lost(), whole.duplicated(), whole.out_of_order())
         };
         assert_eq!(whole(&[&[10..15, 0..5], &[5..10, 15..20]]), (0, 0, 0));
@@ -504,7 +498,9 @@ mod tests {
         ledger.record(&0, 120..130);
         ledger.record(&0, 110..113);
 
-        for account in [ledger.integrity(), Integrity::of_parts(ledger.integrity())] {
+        let has_drained = true;
+        let merged = Integrity::of_group(ledger.integrity(), has_drained);
+        for account in [ledger.integrity(), merged] {
             assert_eq!(account.lost(), 7);
             assert_eq!(account.duplicated(), 0);
             assert_eq!(account.out_of_order(), 3);

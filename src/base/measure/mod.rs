@@ -19,7 +19,7 @@ mod stages;
 pub(crate) use aging::{Aging, CommitHistory, Logs};
 pub(crate) use commit::Commit;
 pub(crate) use confidence::{Bounds, CONFIDENCE, Sections};
-pub use latency::{Latencies, LatencySummary};
+pub(crate) use latency::{Latencies, LatencySummary};
 pub(crate) use lateness::{Lateness, Trend};
 pub(crate) use ledger::{Follows, Integrity, Ledger};
 pub(crate) use meter::{Meter, PercentileRow, Sample};

@@ -99,7 +99,7 @@ impl Waterfall {
 
 /// The figures of one stage.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct StageSummary {
+pub(crate) struct StageSummary {
     /// The stage.
     pub stage: Stage,
     /// Messages with a time of 0 or more. All figures are calculated from these.

@@ -15,7 +15,7 @@ pub(crate) use s3mq_system::reuse_memory;
 /// The resources that a process has used since its start.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[cfg_attr(test, derive(Default))]
-pub struct ResourceUsage {
+pub(crate) struct ResourceUsage {
     /// Processor time of all threads of the process, user and system, in seconds.
     pub cpu_seconds: f64,
     /// Peak resident memory, in bytes; `null` (in Rust, 0) if the system doesn't report it.
@@ -48,7 +48,7 @@ pub(crate) fn watch_pauses() {
 
 impl ResourceUsage {
     /// The resource usage of this process so far.
-    pub fn so_far() -> Self {
+    pub(crate) fn so_far() -> Self {
         let mut quota = cpu_quota();
         if s3mq_seam::is_simulated() {
             quota = None;
@@ -81,7 +81,7 @@ pub(crate) fn rss_bytes() -> u64 {
 }
 
 /// Processor time that this process has taken, in seconds.
-pub fn cpu_seconds() -> f64 {
+pub(crate) fn cpu_seconds() -> f64 {
     if s3mq_seam::is_simulated() {
         return 0.0;
     }

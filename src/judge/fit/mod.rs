@@ -378,7 +378,7 @@ mod tests {
     #[test]
     fn the_library_gets_no_interval_at_which_its_producers_race() {
         let mut info = info_of("--client deltalake --producers 3");
-        info.goals.slo = vec!["p99<1s".to_owned()];
+        info.goals.objective = vec!["p99<1s".to_owned()];
         let fitter = Fitter::new(&info, &["6000".parse().unwrap()]).unwrap();
 
         let round_trips = 0.133;

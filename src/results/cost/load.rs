@@ -12,7 +12,7 @@ use crate::spec::prices::{GIGABYTE, Prices};
 /// Billable requests and their bytes, each per second. DELETEs and failed attempts, such as 5xx
 /// answers, are left out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Load {
+pub(crate) struct Load {
     /// PUTs, and requests that are priced like them.
     pub puts: f64,
     /// GETs.
@@ -57,7 +57,7 @@ impl Load {
     }
 
     /// Requests of all kinds, per second.
-    pub fn requests(self) -> f64 {
+    pub(crate) fn requests(self) -> f64 {
         self.puts + self.gets + self.lists
     }
 

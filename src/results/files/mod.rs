@@ -8,7 +8,7 @@ mod rate_csv;
 mod rate_json;
 
 pub(crate) use hlog::{Hlog, HlogRun, HlogSum, SumError, latencies_of_log, read_run_comment};
-pub use partial::{PartialFile, prepare_file};
+pub(crate) use partial::{PartialFile, prepare_file};
 pub(crate) use partial::{
     finish_partial, lock_directory, partial_name, prepare_directory, remove_if_exists,
     remove_with_partial,

@@ -14,7 +14,7 @@ const BUFFER_BYTES: usize = 256 * 1024;
 /// A file that is written as `NAME.partial` and renamed to `NAME` when it is finished. If it is
 /// dropped before that, the partial file stays, with everything written so far.
 #[derive(Debug)]
-pub struct PartialFile {
+pub(crate) struct PartialFile {
     writer: BufWriter<File>,
     target: PathBuf,
     is_in_place: bool,
@@ -25,7 +25,7 @@ impl PartialFile {
     ///
     /// # Errors
     /// When the file can't be created, another writer has it open, or `target` is a directory.
-    pub fn create(target: &Path) -> io::Result<Self> {
+    pub(crate) fn create(target: &Path) -> io::Result<Self> {
         if target.is_dir() {
             return Err(with_path(target, &io::ErrorKind::IsADirectory.into()));
         }
@@ -47,7 +47,7 @@ impl PartialFile {
     ///
     /// # Errors
     /// When the file can't be written or renamed.
-    pub fn finish(mut self) -> io::Result<()> {
+    pub(crate) fn finish(mut self) -> io::Result<()> {
         self.flush()?;
         if self.is_in_place {
             return Ok(());
@@ -60,7 +60,7 @@ impl PartialFile {
     ///
     /// # Errors
     /// When the file can't be written or renamed.
-    pub fn write_whole(target: &Path, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn write_whole(target: &Path, bytes: &[u8]) -> io::Result<()> {
         let mut file = Self::create(target)?;
         file.write_all(bytes)?;
         file.finish()
@@ -124,7 +124,7 @@ pub(crate) fn prepare_directory(directory: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// When the directory can't be created or written to.
-pub fn prepare_file(file: &Path) -> io::Result<()> {
+pub(crate) fn prepare_file(file: &Path) -> io::Result<()> {
     if is_written_in_place(file) {
         return Ok(());
     }

@@ -23,7 +23,7 @@ pub(crate) const COMPRESSION_WINDOW_BYTES: f64 = (1 << 20) as f64;
 
 /// What a message is.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-pub struct MessageArgs {
+pub(crate) struct MessageArgs {
     /// Size of a message, at least 17
     #[arg(long, setting = Setting::MessageSize, value_parser = parse_message_size)]
     #[serde(rename = "message_bytes", serialize_with = "message_bytes")]
@@ -49,7 +49,7 @@ pub struct MessageArgs {
 
 /// How a producer writes its data files.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub struct FormatArgs {
+pub(crate) struct FormatArgs {
     /// Encoding of the Parquet column `data`
     #[arg(long, setting = Setting::DataEncoding, value_enum)]
     pub data_encoding: DataEncoding,
@@ -61,7 +61,7 @@ pub struct FormatArgs {
 
 impl FormatArgs {
     /// The format for the queue's producer.
-    pub fn data_format(self) -> DataFormat {
+    pub(crate) fn data_format(self) -> DataFormat {
         DataFormat {
             encoding: self.data_encoding,
             compression: self.data_compression,
@@ -78,7 +78,7 @@ pub(crate) struct RecordStats {
 
 impl MessageArgs {
     /// The generator of these messages.
-    pub fn generator(&self, seed: u64) -> Payload {
+    pub(crate) fn generator(&self, seed: u64) -> Payload {
         Payload::with_ratio(
             self.message_size,
             self.payload,
@@ -145,7 +145,7 @@ impl MessageArgs {
 
     /// The size of a message in bytes; `None` if it consists of the stamp alone. Returns an error
     /// if messages of this size can't be sent.
-    pub fn size(&self) -> Result<Option<usize>, String> {
+    pub(crate) fn size(&self) -> Result<Option<usize>, String> {
         match self.message_size {
             Some(size) if !(STAMP_BYTES..=MAX_MESSAGE_BYTES).contains(&size) => Err(format!(
                 "--message-size must be between {STAMP_BYTES} (the timestamp) and \
@@ -156,7 +156,7 @@ impl MessageArgs {
     }
 
     /// The size of a message in bytes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.message_size.unwrap_or(STAMP_BYTES)
     }
 }

@@ -26,7 +26,7 @@ pub(crate) use conflict::FlagConflict;
 pub(crate) use consumer::{ConsumerFiles, FlowArgs, PercentileArgs};
 pub(crate) use message::PayloadFileArgs;
 pub(crate) use message::{COMPRESSION_WINDOW_BYTES, RecordStats, compresses_too_well};
-pub use message::{FormatArgs, MessageArgs};
+pub(crate) use message::{FormatArgs, MessageArgs};
 pub(crate) use poll::{PollArgs, PollPolicy};
 pub(crate) use run::{ArrivalArgs, KeyArgs, ProcessArgs, RetentionArgs, TimelineArgs};
 pub(crate) use subscription::{

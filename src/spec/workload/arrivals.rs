@@ -15,7 +15,7 @@ use crate::base::units::Rate;
     Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum Arrival {
+pub(crate) enum Arrival {
     /// Evenly
     #[default]
     Uniform,

@@ -15,23 +15,23 @@ mod stamp;
 
 use crate::base::units::{Rate, Seconds};
 
-pub use arrivals::Arrival;
+pub(crate) use arrivals::Arrival;
 pub(crate) use arrivals::Arrivals;
 pub(crate) use keys::{KeyDistribution, KeyProfile, Keys, MessageKeys, PartitionBy};
 pub(crate) use payload::MAX_COMPRESSION_RATIO;
-pub use payload::Payload;
+pub(crate) use payload::Payload;
 pub(crate) use payload::{Padding, STAMP_BYTES};
 pub(crate) use record_keys::KeyStats;
 pub(crate) use records::{PayloadFormat, Records};
 pub(crate) use rows::{KeyColumn, RowTable, RowsInfo};
 pub(crate) use sampling::{Sampling, records_per_producer};
-pub use share::Share;
+pub(crate) use share::Share;
 pub(crate) use stamp::UNSTAMPED_PRODUCER;
 pub use stamp::due_us;
 
 /// The default maximum size of a batch, in bytes of messages. Only a batch of a single message may
 /// be larger.
-pub const MAX_BATCH_BYTES: usize = s3mq_queue::measure::Cadence::MAX_BATCH_BYTES;
+pub(crate) const MAX_BATCH_BYTES: usize = s3mq_queue::measure::Cadence::MAX_BATCH_BYTES;
 
 /// The largest number of messages in a batch.
 pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::measure::Cadence::MAX_BATCH_MESSAGES;
@@ -47,7 +47,7 @@ pub(crate) fn footer_bytes(rows: Option<&RowsInfo>) -> u64 {
 
 /// How many messages are sent, and when.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Schedule {
+pub(crate) enum Schedule {
     /// Sends each message at its due time. The producers divide the messages among themselves.
     Paced {
         /// The rate of all producers together.
@@ -83,7 +83,7 @@ impl Schedule {
     }
 
     /// The number of messages that this producer sends; `None` if it isn't known in advance.
-    pub fn messages(&self) -> Option<u64> {
+    pub(crate) fn messages(&self) -> Option<u64> {
         match self {
             Self::Paced {
                 messages, share, ..

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
     Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum Padding {
+pub(crate) enum Padding {
     /// The alphabet over and over
     Text,
     /// Random bytes other than line breaks, which don't compress
@@ -25,7 +25,7 @@ pub(crate) const STAMP_BYTES: usize = 17;
 
 /// Writes messages into a buffer, without allocating memory for each.
 #[derive(Debug)]
-pub struct Payload {
+pub(crate) struct Payload {
     /// Bytes after the stamp, including the space.
     padding_bytes: usize,
     /// The bytes that padding is copied from.
@@ -66,7 +66,7 @@ const PERIOD_BYTES: usize = 1024;
 impl Payload {
     /// Creates a writer of messages of `size` bytes. If `size` is `None` or below [`STAMP_BYTES`],
     /// a message is just its timestamp.
-    pub fn new(size: Option<usize>, padding: Padding, seed: u64) -> Self {
+    pub(crate) fn new(size: Option<usize>, padding: Padding, seed: u64) -> Self {
         let padding_bytes = size.unwrap_or(0).saturating_sub(STAMP_BYTES);
         let random = SmallRng::seed_from_u64(seed);
         let pool = match padding {
@@ -130,12 +130,12 @@ impl Payload {
     }
 
     /// Bytes of each message, as long as Unix seconds have ten digits (until 2286).
-    pub fn message_bytes(&self) -> usize {
+    pub(crate) fn message_bytes(&self) -> usize {
         STAMP_BYTES + self.padding_bytes
     }
 
     /// Appends a message that is due at `due_us` Unix microseconds.
-    pub fn write(&mut self, due_us: i64, into: &mut Vec<u8>) {
+    pub(crate) fn write(&mut self, due_us: i64, into: &mut Vec<u8>) {
         self.write_stamp(due_us, into);
         if self.padding_bytes > 0 {
             self.write_padding(into);

@@ -10,7 +10,7 @@ use super::keys::MessageKeys;
 /// with the `number`-th, or all messages of some of the keys. Together, the `of` producers send
 /// exactly what a single producer would send.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Share {
+pub(crate) struct Share {
     /// The producer's number, counted from 1.
     number: u64,
     /// The number of producers.
@@ -32,7 +32,7 @@ impl PartitionBy {
 
 impl Share {
     /// The whole schedule.
-    pub const WHOLE: Self = Self {
+    pub(crate) const WHOLE: Self = Self {
         number: 1,
         of: 1,
         keys: None,
@@ -59,7 +59,7 @@ impl Share {
 
     /// How many of a schedule's `messages` are in this share. Returns `None` if the schedule is
     /// divided by key, because counting would then need the key of every message.
-    pub fn messages_of(&self, messages: u64) -> Option<u64> {
+    pub(crate) fn messages_of(&self, messages: u64) -> Option<u64> {
         if self.keys.is_some() {
             return None;
         }

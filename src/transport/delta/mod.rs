@@ -19,7 +19,6 @@ mod tables;
 mod test_messages;
 mod upkeep;
 
-pub(crate) use delivery::Rows;
 pub(crate) use preload::Preload;
 #[cfg(test)]
 pub(crate) use sender::TableSender;

@@ -78,15 +78,12 @@ fn split_at_state_directory(key: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Whether s3mq writes an object of this name below `_s3mq/`. The numbered objects are written by
-/// the plain loops of `benches/layers`.
+/// Whether s3mq writes an object of this name below `_s3mq/`.
 fn is_state_object(name: &str) -> bool {
     let key = format!("_s3mq/{name}");
     [MARKER, MAINTAINER, CLEANED, ENTRY_DATES].contains(&key.as_str())
         || is_of_subscription(name)
         || is_producer_lease(&key)
-        || name.strip_prefix("index/").is_some_and(is_number)
-        || name.strip_prefix("data-").is_some_and(is_number)
 }
 
 /// Whether a key, relative to a table's directory, is the lease of a transactional producer.
@@ -177,7 +174,7 @@ mod tests {
             ),
             ("a/_s3mq/maintainer.json", "a"),
             ("a/_s3mq/subscriptions/billing/cursor.json", "a"),
-            ("a/b/_s3mq/index/00000000000000000000", "a/b"),
+            ("a/b/_s3mq/marker.json", "a/b"),
         ] {
             assert_eq!(
                 form_of(&key.replace("ID", ID)),
@@ -213,7 +210,6 @@ mod tests {
             "_s3mq/subscriptions/billing/notes.txt",
             "_s3mq/subscriptions/a/b/cursor.json",
             "batches/notes.parquet",
-            "_s3mq/index/a",
             "x_s3mq/marker.json",
             ".s3mq-preflight/mine",
         ] {

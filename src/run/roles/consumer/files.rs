@@ -12,35 +12,13 @@ use crate::spec::settings::ConsumerSettings;
 use crate::spec::workload::Arrival;
 use crate::transport::Delivery;
 
-/// The callbacks through which a consumer outputs its measurements. An error from a callback ends
-/// the run. Times are in Unix microseconds.
-pub(crate) trait Sink {
-    type Batch: Delivery;
-
-    fn report(&mut self, event: Event);
-
-    /// Called when the first message arrives, with facts that aren't known earlier. `bytes` is the
-    /// size of a generated message, or 0 for the user's own messages.
-    fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()>;
-
-    fn row(&mut self, row: &PercentileRow) -> io::Result<()>;
-
-    fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()>;
-
-    /// Called after a batch's messages have been counted. The batch is acknowledged when this call
-    /// returns, so by then anything written about it must be able to survive a crash.
-    fn delivered(&mut self, batch: &Self::Batch, received_us: i64) -> io::Result<()>;
-
-    /// Called when an interval of the timeline has ended. `sample` excludes the warm-up.
-    fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()>;
-}
-
-/// The outputs of a consumer: result files and events.
+/// The outputs of a consumer: result files and events. An error in writing them ends the run. Times
+/// are in Unix microseconds.
 pub(crate) struct Files<Batch> {
     rows: Option<RateCsv<PartialFile>>,
     raw: Option<PartialFile>,
     /// The receive times of the current batch's measured messages, buffered until
-    /// [`Sink::delivered`] writes them to `raw`. `None` if each row is written at once instead.
+    /// [`Self::delivered`] writes them to `raw`. `None` if each row is written at once instead.
     journal_us: Option<Vec<i64>>,
     hlog: Option<Hlog<PartialFile>>,
     /// The description of the run in the interval log, without the fields that are only known from
@@ -123,21 +101,18 @@ impl<Batch: Delivery> Files<Batch> {
         let hlog = self.hlog.take().map(Hlog::into_inner);
         Ok([rows, raw, hlog].into_iter().flatten().collect())
     }
-}
 
-fn create_file(path: &Path) -> io::Result<PartialFile> {
-    prepare_file(path)?;
-    PartialFile::create(path)
-}
-
-impl<Batch: Delivery> Sink for Files<Batch> {
-    type Batch = Batch;
-
-    fn report(&mut self, event: Event) {
+    pub(super) fn report(&mut self, event: Event) {
         (self.report)(event);
     }
 
-    fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()> {
+    /// Called when the first message arrives, with facts that aren't known earlier. `bytes` is the
+    /// size of a generated message, or 0 for the user's own messages.
+    pub(super) fn first_message(
+        &mut self,
+        bytes: usize,
+        store_server: Option<String>,
+    ) -> io::Result<()> {
         let run = HlogRun {
             store_server,
             message_bytes: bytes,
@@ -149,14 +124,14 @@ impl<Batch: Delivery> Sink for Files<Batch> {
         Ok(())
     }
 
-    fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
+    pub(super) fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
         if let Some(rows) = &mut self.rows {
             rows.write_row(row)?;
         }
         Ok(())
     }
 
-    fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()> {
+    pub(super) fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()> {
         match (&mut self.raw, &mut self.journal_us) {
             (Some(_), Some(measured_us)) => measured_us.push(received_us),
             (Some(raw), None) => writeln!(raw, "{due_us},{received_us}")?,
@@ -165,7 +140,9 @@ impl<Batch: Delivery> Sink for Files<Batch> {
         Ok(())
     }
 
-    fn delivered(&mut self, batch: &Batch, received_us: i64) -> io::Result<()> {
+    /// Called after a batch's messages have been counted. The batch is acknowledged when this call
+    /// returns, so by then anything written about it must be able to survive a crash.
+    pub(super) fn delivered(&mut self, batch: &Batch, received_us: i64) -> io::Result<()> {
         if let Some(raw) = &mut self.raw
             && let Some(measured_us) = &mut self.journal_us
         {
@@ -174,10 +151,21 @@ impl<Batch: Delivery> Sink for Files<Batch> {
         Ok(())
     }
 
-    fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()> {
+    /// Called when an interval of the timeline has ended. `sample` excludes the warm-up.
+    pub(super) fn interval(
+        &mut self,
+        start_us: i64,
+        length_us: i64,
+        sample: &Sample,
+    ) -> io::Result<()> {
         if let Some(hlog) = &mut self.hlog {
             hlog.write_interval(start_us, length_us, sample)?;
         }
         Ok(())
     }
+}
+
+fn create_file(path: &Path) -> io::Result<PartialFile> {
+    prepare_file(path)?;
+    PartialFile::create(path)
 }

@@ -28,7 +28,7 @@ use crate::results::lease::LeaseLoss;
 use crate::spec::settings::ConsumerSettings;
 use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until};
 
-pub(crate) use files::{Files, Sink};
+pub(crate) use files::Files;
 use opening::EmptyIntervals;
 pub(crate) use outcome::{outcome, warn_of_unchecked_messages};
 use tally::Tally;
@@ -95,7 +95,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     started_ns: u64,
     stop: &CancellationToken,
     bench: Option<&mut BenchLink>,
-    sink: &mut impl Sink<Batch = Batch>,
+    outputs: &mut Files<Batch>,
 ) -> Result<Consumed, Error> {
     let mut tally = Tally::new(settings, receiver.follows(), started_ns);
     if bench.is_some() {
@@ -111,21 +111,21 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         idle: Idle::begin(settings.wait_timeout, receiver.health()),
         receiver: &mut receiver,
         tally: &mut tally,
-        sink: &mut *sink,
+        outputs: &mut *outputs,
         has_received: false,
         is_warmup_placed: false,
     };
     let error = match consumer.receive_all().await {
-        Ok(ended) => return close(receiver, tally, ended, sink).await,
-        Err(ConsumeError::Sink(error)) => return Err(error.into()),
+        Ok(ended) => return close(receiver, tally, ended, outputs).await,
+        Err(ConsumeError::Output(error)) => return Err(error.into()),
         Err(ConsumeError::Receiver(error)) => receiver.fail(error).await,
     };
 
     if let Some(lease) = receiver.lost_lease() {
         let loss = LeaseLoss::new(settings.anchor.now_us(), lease, paused_within);
         tracing::warn!("this consumer {loss}");
-        let consumed = Box::new(close(receiver, tally, Ended::Interrupted, sink).await?);
-        sink.report(Event::LostLease { loss, consumed });
+        let consumed = Box::new(close(receiver, tally, Ended::Interrupted, outputs).await?);
+        outputs.report(Event::LostLease { loss, consumed });
     }
     Err(error)
 }
@@ -136,23 +136,23 @@ const MIN_SUSPENSION: Duration = Duration::from_secs(1);
 /// An error in a consumer's loop, from either the transport or the output.
 enum ConsumeError<Error> {
     Receiver(Error),
-    Sink(io::Error),
+    Output(io::Error),
 }
 
 impl<Error> From<io::Error> for ConsumeError<Error> {
     fn from(error: io::Error) -> Self {
-        Self::Sink(error)
+        Self::Output(error)
     }
 }
 
 /// The state of a consumer's loop.
-struct Consumer<'a, 'settings, Batch: Delivery, Error: Send, S> {
+struct Consumer<'a, 'settings, Batch: Delivery, Error: Send> {
     settings: &'settings ConsumerSettings,
     stop: &'a CancellationToken,
     bench: Option<&'a mut BenchLink>,
     receiver: &'a mut Box<dyn Receiver<Batch = Batch, Error = Error>>,
     tally: &'a mut Tally<'settings>,
-    sink: &'a mut S,
+    outputs: &'a mut Files<Batch>,
     ticks: Interval,
     idle: Idle,
     /// Whether a batch or a loss has arrived. From then on, the drain timeout applies in place of
@@ -161,7 +161,7 @@ struct Consumer<'a, 'settings, Batch: Delivery, Error: Send, S> {
     is_warmup_placed: bool,
 }
 
-impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batch, Error, S> {
+impl<Batch: Delivery, Error: Send> Consumer<'_, '_, Batch, Error> {
     /// Receives until the consumer has to end, and returns the reason.
     async fn receive_all(mut self) -> Result<Ended, ConsumeError<Error>> {
         loop {
@@ -209,7 +209,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
             Received::Batch(batch) => self.on_batch(batch).await?,
             Received::Lost(lost) => {
                 self.tally.record_lost(lost);
-                self.tally.report_losses(self.sink);
+                self.tally.report_losses(self.outputs);
                 self.note_activity();
             }
             Received::Resumed(at_us) => {
@@ -218,11 +218,11 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
             }
             Received::Skipped(stream, numbers) => {
                 self.tally.ledger.skipped(&stream, numbers);
-                self.tally.report_losses(self.sink);
+                self.tally.report_losses(self.outputs);
             }
             Received::End(end) => {
                 self.tally.record_end(&end);
-                self.tally.report_losses(self.sink);
+                self.tally.report_losses(self.outputs);
             }
             Received::Nothing => {}
         }
@@ -232,7 +232,10 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     /// Measures and acknowledges a batch. If the consumer's pause is due, starts the pause instead,
     /// and the batch is read again afterwards.
     async fn on_batch(&mut self, batch: Batch) -> io::Result<()> {
-        if let Some(pause) = self.tally.begin_pause(batch.head().position, self.sink)? {
+        if let Some(pause) = self
+            .tally
+            .begin_pause(batch.head().position, self.outputs)?
+        {
             self.receiver.restart(batch, pause);
             self.idle = Idle::Paused;
             return Ok(());
@@ -251,7 +254,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
             self.receiver.restart_steady_state();
         }
         self.tally
-            .record_batch(&batch, self.receiver.health(), self.sink)?;
+            .record_batch(&batch, self.receiver.health(), self.outputs)?;
         self.receiver.acknowledge(batch);
         self.note_activity();
         Ok(())
@@ -300,9 +303,9 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     /// Reports the progress, and keeps a consumer that waits for others from timing out.
     fn on_tick(&mut self) -> io::Result<()> {
         self.tally
-            .report_progress(self.receiver.health(), self.sink)?;
+            .report_progress(self.receiver.health(), self.outputs)?;
         if let Some(summary) = self.receiver.subscription() {
-            self.sink.report(Event::Subscription(Box::new(summary)));
+            self.outputs.report(Event::Subscription(Box::new(summary)));
         }
         if self.receiver.waits_for_others() {
             self.restart_timeout();
@@ -365,7 +368,7 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,
     mut tally: Tally<'_>,
     ended: Ended,
-    sink: &mut impl Sink<Batch = Batch>,
+    outputs: &mut Files<Batch>,
 ) -> Result<Consumed, Error> {
     if !ended.has_all() {
         for lost in receiver.deleted_unread().await {
@@ -373,20 +376,20 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
         }
     }
     if let Some(event) = Event::limited(receiver.health().limits()) {
-        sink.report(event);
+        outputs.report(event);
     }
 
     let mut closed = receiver.close(ended).await?;
     if let Some(loads) = closed.traffic.loads.take() {
-        sink.report(Event::Loads(loads));
+        outputs.report(Event::Loads(loads));
     }
     if let Some(transfers) = closed.traffic.transfers {
-        sink.report(Event::Transfers(transfers));
+        outputs.report(Event::Transfers(transfers));
     }
 
-    tally.write_last_row(sink)?;
-    tally.end_interval(sink)?;
-    tally.report_lateness(sink);
+    tally.write_last_row(outputs)?;
+    tally.end_interval(outputs)?;
+    tally.report_lateness(outputs);
     Ok(tally.into_summary(ended, closed))
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::Sink;
+use super::Files;
 use super::batch_stages::BatchStages;
 use super::epochs::Epochs;
 use super::lateness::{LatenessTracker, Sealed};
@@ -99,24 +99,24 @@ impl<'a> Tally<'a> {
         self.lateness = Some(LatenessTracker::new(self.settings.spec.batch_interval()));
     }
 
-    /// Counts and measures a batch, and passes it on to `sink`.
-    pub(super) fn record_batch<S: Sink>(
+    /// Counts and measures a batch, and passes it on to `outputs`.
+    pub(super) fn record_batch<Batch: Delivery>(
         &mut self,
-        batch: &S::Batch,
+        batch: &Batch,
         health: &dyn Health,
-        sink: &mut S,
+        outputs: &mut Files<Batch>,
     ) -> io::Result<()> {
         let received_us = self.anchor.now_us();
         // A redelivery is not counted, because a message's latency is that of its first delivery.
         if !batch.head().is_redelivery {
             if let Some(due_times_us) = batch.due_us() {
-                self.record_first_delivery(batch, due_times_us, health, sink)?;
+                self.record_first_delivery(batch, due_times_us, health, outputs)?;
             } else {
                 let due_times_us = batch.messages().map(due_us);
-                self.record_first_delivery(batch, due_times_us, health, sink)?;
+                self.record_first_delivery(batch, due_times_us, health, outputs)?;
             }
         }
-        sink.delivered(batch, received_us)
+        outputs.delivered(batch, received_us)
     }
 
     /// Counts and measures a batch that isn't a redelivery. `due_times_us` yields each message's
@@ -126,7 +126,7 @@ impl<'a> Tally<'a> {
         batch: &impl Delivery,
         due_times_us: impl Iterator<Item = Option<i64>>,
         health: &dyn Health,
-        sink: &mut impl Sink,
+        outputs: &mut Files<impl Delivery>,
     ) -> io::Result<()> {
         let head = batch.head();
         self.last_position = Some(head.position);
@@ -138,10 +138,10 @@ impl<'a> Tally<'a> {
             self.unreadable += head.nulls;
         }
         if self.received == 0 && !head.indexes.is_empty() {
-            sink.first_message(generated_message_bytes(batch), health.server())?;
+            outputs.first_message(generated_message_bytes(batch), health.server())?;
         }
 
-        self.measure_in_chunks(&head, due_times_us, sink)?;
+        self.measure_in_chunks(&head, due_times_us, outputs)?;
         self.record_lateness(&head);
         if let Some(catch_up) = &mut self.catch_up
             && catch_up.is_behind()
@@ -172,7 +172,7 @@ impl<'a> Tally<'a> {
         &mut self,
         head: &Head<'_>,
         mut due_times_us: impl Iterator<Item = Option<i64>>,
-        sink: &mut impl Sink,
+        outputs: &mut Files<impl Delivery>,
     ) -> io::Result<()> {
         let mut stages = head.stamps.map(BatchStages::new);
         let mut index = head.indexes.start as u64;
@@ -184,17 +184,17 @@ impl<'a> Tally<'a> {
                 stages.flush(&mut self.meter);
             }
             let received_us = self.anchor.at_us(now_ns);
-            self.advance(received_us, sink)?;
+            self.advance(received_us, outputs)?;
 
             let count = MAX_CHUNK_MESSAGES.min(end - index).min(self.until_row);
             let chunk = due_times_us.by_ref().take(count as usize);
-            self.measure_chunk(index, chunk, received_us, &mut stages, sink)?;
+            self.measure_chunk(index, chunk, received_us, &mut stages, outputs)?;
             index += count;
 
             self.until_row -= count;
             if self.until_row == 0 {
                 self.until_row = self.settings.log_frequency.max(1);
-                self.write_row(sink)?;
+                self.write_row(outputs)?;
             }
         }
         if let Some(stages) = &mut stages {
@@ -252,7 +252,7 @@ impl<'a> Tally<'a> {
     pub(super) fn begin_pause(
         &mut self,
         position: u64,
-        sink: &mut impl Sink,
+        outputs: &mut Files<impl Delivery>,
     ) -> io::Result<Option<Duration>> {
         let Some(pause) = self.settings.pause else {
             return Ok(None);
@@ -272,7 +272,7 @@ impl<'a> Tally<'a> {
         };
 
         let now_us = self.anchor.at_us(now_ns);
-        self.advance(now_us, sink)?;
+        self.advance(now_us, outputs)?;
         self.catch_up = Some(CatchUp::begin(now_us, usual_latency_us));
         Ok(Some(pause.length))
     }
@@ -302,11 +302,11 @@ impl<'a> Tally<'a> {
     }
 
     /// Reports any losses so far, so that they are known even if this process is killed.
-    pub(super) fn report_losses(&self, sink: &mut impl Sink) {
+    pub(super) fn report_losses(&self, outputs: &mut Files<impl Delivery>) {
         let numbered = self.ledger.integrity().lost();
         let messages = numbered.saturating_add(self.lost_untracked);
         if messages > 0 || self.lost_files > 0 {
-            sink.report(Event::Lost { messages });
+            outputs.report(Event::Lost { messages });
         }
     }
 
@@ -324,7 +324,7 @@ impl<'a> Tally<'a> {
         due_times_us: impl Iterator<Item = Option<i64>>,
         received_us: i64,
         stages: &mut Option<BatchStages<'_>>,
-        sink: &mut impl Sink,
+        outputs: &mut Files<impl Delivery>,
     ) -> io::Result<()> {
         let mut index = first_index;
         let mut run_start = first_index;
@@ -336,7 +336,7 @@ impl<'a> Tally<'a> {
                 run_due_us = due_us;
             }
             if let Some(due_us) = due_us {
-                sink.message(due_us, received_us)?;
+                outputs.message(due_us, received_us)?;
             }
             index += 1;
         }
@@ -382,10 +382,10 @@ impl<'a> Tally<'a> {
     }
 
     /// Writes a row of cumulative percentiles, unless nothing has been measured yet.
-    fn write_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
+    fn write_row(&mut self, outputs: &mut Files<impl Delivery>) -> io::Result<()> {
         let seconds = (monotonic_ns() - self.started_ns) as f64 / 1e9;
         if let Some(row) = self.meter.row(seconds) {
-            sink.row(&row)?;
+            outputs.row(&row)?;
         }
         Ok(())
     }
@@ -394,34 +394,38 @@ impl<'a> Tally<'a> {
     pub(super) fn report_progress(
         &mut self,
         health: &dyn Health,
-        sink: &mut impl Sink,
+        outputs: &mut Files<impl Delivery>,
     ) -> io::Result<()> {
-        self.advance(self.anchor.now_us(), sink)?;
-        sink.report(Event::progress(self.received, health.unanswered()));
-        self.report_lateness(sink);
+        self.advance(self.anchor.now_us(), outputs)?;
+        outputs.report(Event::progress(self.received, health.unanswered()));
+        self.report_lateness(outputs);
         Ok(())
     }
 
-    pub(super) fn report_lateness(&self, sink: &mut impl Sink) {
+    pub(super) fn report_lateness(&self, outputs: &mut Files<impl Delivery>) {
         if let Some(tracker) = &self.lateness {
-            sink.report(Event::Lateness {
+            outputs.report(Event::Lateness {
                 commits: tracker.lateness.points(),
             });
         }
     }
 
     /// Ends the interval of the timeline if it is over at `now_us`.
-    pub(super) fn advance(&mut self, now_us: i64, sink: &mut impl Sink) -> io::Result<()> {
+    pub(super) fn advance(
+        &mut self,
+        now_us: i64,
+        outputs: &mut Files<impl Delivery>,
+    ) -> io::Result<()> {
         let index = self.anchor.since_us(now_us).div_euclid(self.interval_us);
         if index != self.interval_index {
-            self.end_interval(sink)?;
+            self.end_interval(outputs)?;
             self.interval_index = index;
         }
         Ok(())
     }
 
     /// Reports the current interval of the timeline, complete or not.
-    pub(super) fn end_interval(&mut self, sink: &mut impl Sink) -> io::Result<()> {
+    pub(super) fn end_interval(&mut self, outputs: &mut Files<impl Delivery>) -> io::Result<()> {
         let start_us = self.anchor.origin_us() + self.interval_index * self.interval_us;
         let end_us = start_us + self.interval_us;
         let sample = self.meter.end_interval();
@@ -433,19 +437,19 @@ impl<'a> Tally<'a> {
             is_behind: self.is_catching_up(),
             rss_bytes: rss_bytes(),
         };
-        sink.report(Event::Received(Box::new(Averaged {
+        outputs.report(Event::Received(Box::new(Averaged {
             interval,
             mean_messages: std::mem::take(&mut self.interval_mean_messages),
         })));
-        sink.interval(start_us, self.interval_us, &sample)
+        outputs.interval(start_us, self.interval_us, &sample)
     }
 
     /// Writes a final row of percentiles, unless no message has arrived since the previous row.
-    pub(super) fn write_last_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
+    pub(super) fn write_last_row(&mut self, outputs: &mut Files<impl Delivery>) -> io::Result<()> {
         if self.until_row == self.settings.log_frequency.max(1) {
             return Ok(());
         }
-        self.write_row(sink)
+        self.write_row(outputs)
     }
 
     pub(super) fn into_summary(self, ended: Ended, closed: Closed) -> Consumed {
