@@ -16,7 +16,6 @@ import time
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -30,11 +29,9 @@ from . import (
     catch_up,
     clients,
     code_cost,
-    confidence,
     copies,
     fleet,
     floor,
-    gaps,
     heavy,
     java_client,
     kafka,
@@ -47,9 +44,7 @@ from . import (
     python,
     queries,
     sample,
-    schemes,
     short,
-    subscriptions,
     sweep,
 )
 from .markdown import for_page
@@ -75,10 +70,9 @@ class Part:
     servers: tuple[str, ...] = ()
 
 
-SEARCH = {"seconds": 5, "max_seconds": 360}
 # The shortest run that gives p99 an upper bound: 250 commit intervals of 100 ms after the warm-up.
 P99_SECONDS = 28
-# The most important parts come first, and the parts that need no idle machine last.
+# The most important parts come first.
 PARTS = {
     "sweep": Part(
         sweep.measure,
@@ -98,16 +92,10 @@ PARTS = {
         {"seconds": P99_SECONDS, "runs": 3},
         servers=(MINIO, KAFKA),
     ),
-    "capacity-minio": Part(
-        partial(beside_kafka.capacity, "delta"),
-        {BENCHMARKS: beside_kafka.render_minio_capacity},
-        SEARCH,
-        servers=(MINIO,),
-    ),
     "capacity-kafka": Part(
         beside_kafka.kafka_capacity,
         {NO_PAGE: beside_kafka.render_kafka_capacity},
-        SEARCH | {"messages": 8_000_000},
+        {"seconds": 5, "max_seconds": 360, "messages": 8_000_000},
         {"messages": 10_000},
         servers=(KAFKA,),
     ),
@@ -130,7 +118,6 @@ PARTS = {
         {"nodes": [1]},
     ),
     "many": Part(many.measure, {MEASUREMENTS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
-    "subscriptions": Part(subscriptions.measure, {BENCHMARKS: subscriptions.render}, {"seconds": 10}),
     "short": Part(short.measure, {MEASUREMENTS: short.render}, {"runs": 25, "wheel": "", "beside": ""}),
     "catch-up": Part(
         catch_up.measure,
@@ -150,19 +137,6 @@ PARTS = {
         {"megabytes": 400, "message_bytes": 1_000, "beside": ""},
         {"megabytes": 20},
     ),
-    "schemes": Part(
-        schemes.measure,
-        {BENCHMARKS: schemes.render, NO_PAGE: schemes.render_send},
-        {
-            "seconds": 15,
-            "rates": [10_000, 40_000, 80_000],
-            "message_bytes": 1_000,
-            "megabytes": 1_000,
-            "runs": 3,
-            "beside": "",
-        },
-        {"rates": [1_000], "megabytes": 10},
-    ),
     "old": Part(
         old.measure,
         {BENCHMARKS: old.render},
@@ -176,12 +150,6 @@ PARTS = {
         {"files": [2_600_000, 26_000_000], "listed_files": 2_600_000, "wheel": ""},
         {"files": [10_000, 100_000], "listed_files": 10_000},
         servers=(MINIO,),
-    ),
-    "gaps": Part(
-        gaps.measure,
-        {BENCHMARKS: gaps.render},
-        {"seconds": 10, "nodes": [1, 4], "entries": [10_000, 86_400, 300_000, 864_000], "intervals_ms": [100, 1_000]},
-        {"nodes": [1], "entries": [1_000], "intervals_ms": [100]},
     ),
     "queries": Part(
         queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
@@ -202,7 +170,6 @@ PARTS = {
     "fleet": Part(fleet.measure, {NO_PAGE: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
     "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}, {"seconds": 27}),
     "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 40, "runs": 3}, {"batches": 2}),
-    "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),
 }
 SMOKE = {"seconds": 2, "runs": 1, "repeats": 1}
 
@@ -277,8 +244,6 @@ def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
             figures = within(part.servers, part.measure, Run(binary, Path(scratch), settings, options.smoke, is_dry))
         except subprocess.CalledProcessError:
             return False
-    if figures is None:
-        return True
     # A wheel's path would mean nothing to a reader.
     settings.pop("wheel", None)
     text = json.dumps({"machine": machine(), "version": version} | settings | figures, indent=2)
@@ -307,7 +272,7 @@ def parse() -> argparse.Namespace:
         prog="just figures", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
-    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: all, in this order]")
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: those that write a page]")
     add("--binary", type=program, help="the s3mq to measure [default: builds the checkout]")
     add("--dry", action="store_true", help="print the figures, and change no file")
     add("--smoke", "--small", action="store_true", help="the same with very short runs, to see that the parts work")
@@ -315,7 +280,7 @@ def parse() -> argparse.Namespace:
     add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
     add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
     add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
-        help="for copies, floor, heavy, schemes and short: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+        help="for copies, floor, heavy and short: another s3mq that takes turns with the first; changes no file")  # fmt: skip
     settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
     for key, value in settings.items():
         one = value[0] if isinstance(value, list) else value
@@ -328,7 +293,7 @@ def parse() -> argparse.Namespace:
             kind = {"action": "store_true"} if isinstance(one, bool) else kind
             add(f"--{key.replace('_', '-')}", default=argparse.SUPPRESS, help=f"[{users}]", **kind)
     options = parser.parse_args()
-    options.parts = options.parts or list(PARTS)
+    options.parts = options.parts or [name for name in PARTS if pages([name])]
     if unknown := [name for name in options.parts if name not in PARTS]:
         parser.error(f"there is no part {unknown[0]}; choose from {', '.join(PARTS)}")
     for key in settings:

@@ -1,4 +1,4 @@
-"""MinIO beside Kafka: repeated runs at one rate, and the search for each one's capacity."""
+"""MinIO beside Kafka: repeated runs at one rate, and the search for Kafka's capacity."""
 
 import csv
 import json
@@ -52,9 +52,9 @@ def headline(run: Run) -> Json:
     return {"servers": servers, "arguments": arguments, "rows": rows}
 
 
-def capacity(side: str, run: Run) -> Json:
-    servers = server(side)
-    arguments = f"capacity --transport {side} {WORKLOAD} {COMMITS if side == 'delta' else ''}".strip()
+def capacity(run: Run) -> Json:
+    servers = server("kafka")
+    arguments = f"capacity --transport kafka {WORKLOAD}"
     arguments += f" --duration {run['seconds']}s --max-seconds {run['max_seconds']}"
     arguments += " --max-rate 2k" if run.is_smoke else ""
     events = map(json.loads, run.s3mq(f"{arguments} --json").splitlines())
@@ -69,7 +69,7 @@ def kafka_capacity(run: Run) -> Json:
     """Kafka's own tools come first, and warm the broker up for the search."""
     tools = unless_failed(kafka_tools.measure, run) or []
     print(*tools, sep="\n", flush=True)
-    search = capacity("kafka", run)
+    search = capacity(run)
     is_met = run.is_smoke or all(is_near_tool(search, tool) for tool in tools)
     return search | {"tools": tools, "failed": not tools or not is_met}
 
@@ -97,11 +97,6 @@ def render_runs(document: Json) -> list[str]:
 def search_caption(document: Json) -> str:
     missed = f" The next higher rate that it tried, {document['missed']:,.0f}, failed." if document["missed"] else ""
     return f"The search took {len(document['search'])} runs.{missed} " + origin(document, f" and {document['servers']}")
-
-
-def render_minio_capacity(document: Json) -> list[str]:
-    found = table(["client on MinIO", "messages/s"], [["`s3mq capacity`", highest_rate(document)]])
-    return [command(document["arguments"]), found, search_caption(document)]
 
 
 def render_kafka_capacity(document: Json) -> list[str]:

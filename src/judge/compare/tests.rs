@@ -1,5 +1,5 @@
-//! Tests what all gates promise, on seeded results. With `--nocapture`, the tests print the error
-//! rates that BENCHMARKS.md quotes.
+//! Tests what all gates promise, on seeded results. With `--nocapture`, the tests print their
+//! rates of error.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,5 @@
 //! Calibrates the verdict: seeded runs of the real roles, on a store whose capacity is known. With
-//! `--nocapture`, the tests print the rows of BENCHMARKS.md.
+//! `--nocapture`, the tests print how often each verdict came.
 
 use super::tables::Bench;
 use crate::base::units::Seconds;
