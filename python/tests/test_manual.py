@@ -1,6 +1,7 @@
 """The code of the manual, the example service, and the command in the wheel."""
 
 import json
+import re
 import signal
 import sys
 from functools import partial
@@ -46,6 +47,30 @@ def test_the_service_bills_each_order_and_ends_on_a_signal(run: Run, store: Stor
     service.terminate()
     code, _, complaints = end(service)
     assert code == 0 and queue.statistics("billing").backlog == 0, complaints
+
+
+def test_the_recipe_for_dead_letters_handles_those_of_one_subscription(queue: s3mq.Queue) -> None:
+    send(queue, "bad for audit", "bad for billing")
+    for name in ("audit", "billing"):
+        with queue.subscribe(name) as subscription:
+            for _ in range(2):
+                message = receive(subscription)
+                if message.data.endswith(name.encode()):
+                    message.bury("bad")
+                else:
+                    message.ack()
+    [recipe] = re.findall(r"^```python\n(.*?)^```", (ROOT / "docs/messages.md").read_text(), re.MULTILINE | re.DOTALL)
+    handled = []
+
+    def handle(message):
+        handled.append(message.data)
+        variables["dead_letters"].stop()
+
+    variables = {"queue": queue, "handle": handle}
+    exec(recipe, variables)
+
+    assert handled == [b"bad for billing"]
+    assert queue.dead_letters().statistics("billing").backlog == 0
 
 
 def test_the_command_shares_tables_and_subscriptions(run: Run, queue: s3mq.Queue) -> None:
