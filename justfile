@@ -20,8 +20,8 @@ test-simulated:
 
 # Formatting, clippy, rustdoc, ruff and mypy, with warnings denied
 [group('every day')]
-lint: docs
-    .ci/run format features lint-python pages clippy
+lint:
+    .ci/run format pages workflow features lint-python clippy rustdoc
 
 # Format the code
 [group('every day')]
@@ -143,7 +143,7 @@ wheel:
 # The library's documentation
 [group('releasing')]
 docs:
-    RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
+    .ci/run rustdoc
 
 # Install the last commit from its packages and from git, outside the checkout, and run a bench with each
 [group('releasing')]

@@ -8,7 +8,25 @@ env:
   CARGO_TERM_COLOR: always
 
 jobs:
+  # The steps of .ci/run, in parallel. Its step `workflow` checks that none is missing here.
   checks:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: lint
+            steps: format pages workflow features lint-python clippy rustdoc
+          - name: tests
+            steps: build test test-system benchmark
+          - name: simulations
+            steps: test-simulated histories
+          - name: slow-tests
+            steps: programs test-ignored
+          - name: smoke
+            steps: programs smoke manual skewed-clocks chaos
+          - name: kafka
+            steps: programs build-kafka test-kafka smoke-kafka test-python
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -17,6 +35,8 @@ jobs:
         with:
           components: clippy, rustfmt
       - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.name }}
       - uses: mamba-org/setup-micromamba@v3
       - uses: actions/setup-python@v7
         with:
@@ -28,13 +48,15 @@ jobs:
           distribution: temurin
           java-version: 25
       - run: scripts/setup/user-namespaces.sh
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.steps }}
       - name: Start the server of docker-compose.minio.yml
+        if: matrix.name == 'smoke'
         env:
           # A variable of the repository; without it, the file's own image.
           MINIO_IMAGE: ${{ vars.MINIO_IMAGE }}
         run: docker compose --file docker-compose.minio.yml up --detach --wait
       - name: Try the main uses on that server
+        if: matrix.name == 'smoke'
         env:
           MINIO_S3_ENDPOINT: http://127.0.0.1:9000
           MINIO_S3_BUCKET: s3mq

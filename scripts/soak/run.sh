@@ -35,7 +35,6 @@ all_steps() {
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
   step programs        # the example programs of a report get the figures of its bench
-  step rustdoc         # the library's documentation, with warnings denied
   step image           # the main commands in the contents of the container image; needs root or sudo
   step kafka           # Kafka's unit tests
   step kafka-failures  # three brokers, which are killed or frozen
@@ -198,10 +197,6 @@ step_programs() {
   python -m venv "$work/venv"
   "$work/venv/bin/pip" install --quiet --no-index "$shared"/wheel/*.whl
   "$work/venv/bin/python" -m scripts.soak.printed_programs --binary "$s3mq"
-}
-
-step_rustdoc() {
-  RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
 }
 
 step_image() {
