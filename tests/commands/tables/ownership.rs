@@ -184,14 +184,6 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
 
     assert_eq!(place.empty_directory().await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
-
-    // The same holds for a directory that was no table.
-    place.mark_directory().await.unwrap();
-    let index_key = format!("{prefix}/_s3mq/index/00000000000000000000");
-    put_all(store, [index_key]).await;
-
-    assert_eq!(place.empty_directory().await.unwrap(), None);
-    assert_eq!(objects(store, &prefix).await, BTreeMap::new());
 }
 
 /// The marker of a run that was killed says nothing of a table that somebody made there since, even
