@@ -65,7 +65,7 @@ pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
         || step.latency_shift.is_some()
         || is_uneven(step);
     if step.fewer_commits.is_none() && (is_disturbed || !deployment.tariff.is_on_priced_store) {
-        step.fewer_commits = deployment.fewer_commits(step, info.price_basis.priced_interval_ms);
+        step.fewer_commits = deployment.fewer_commits(step, info.price_basis.priced_fit);
     }
 }
 

@@ -23,6 +23,7 @@ use crate::results::kafka_limits::KafkaLimits;
 use crate::results::lease::LostLease;
 use crate::spec::TransportKind;
 use crate::spec::client::Client;
+use crate::spec::info::PricedFit;
 use crate::spec::info::RunInfo;
 use crate::spec::kafka::KafkaBatches;
 
@@ -344,10 +345,9 @@ pub(crate) struct FewerCommits {
     pub(crate) expected_per_second: f64,
     /// The bill with the expected commits. It is calculated.
     pub(crate) usd_per_month: f64,
-    /// Set if the commits are those of this shorter interval, which the priced store would need to
-    /// meet the objective.
+    /// Set if the expected commits are those of the shorter interval that the priced store needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) priced_interval_ms: Option<u64>,
+    pub(crate) priced_fit: Option<PricedFit>,
 }
 
 /// A change of the latency from one level to another, as when the store gets slower and stays so.

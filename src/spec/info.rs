@@ -187,6 +187,16 @@ pub(crate) struct Pricing {
     pub(crate) broker_usd_per_month: Option<f64>,
 }
 
+/// The settings that `--commit-interval fit` gives on the model of the priced store.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct PricedFit {
+    pub(crate) interval_ms: u64,
+    /// `None` if group commit isn't the fit's choice.
+    pub(crate) group_commit: Option<bool>,
+    /// False if even this interval, the shortest that helps, would miss the objective.
+    pub(crate) meets_objective: bool,
+}
+
 /// Where the prices come from, and what the estimates beside the bill assume.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct PriceBasis {
@@ -202,10 +212,9 @@ pub(crate) struct PriceBasis {
     /// that is written or read. They count as requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kms_per_million: Option<f64>,
-    /// The commit interval that `fit` gives on the model of the priced store, in milliseconds. It is
-    /// set if the interval is fitted to another store.
+    /// Set if `--commit-interval fit` has measured another store than the priced one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) priced_interval_ms: Option<u64>,
+    pub(crate) priced_fit: Option<PricedFit>,
     /// What the estimate of Kafka's cost assumes.
     #[serde(default)]
     pub(crate) kafka_prices: KafkaPrices,

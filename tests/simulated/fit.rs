@@ -105,28 +105,51 @@ fn the_limit_of_a_lower_rate_shortens_the_interval_too() {
     assert!(interval_ms(&bench.run().exits(0).result(20)) < 500);
 }
 
+const MINIO_AT_S3_PRICES: &str = "--store-model minio-lan --prices s3-standard";
+
+fn short_fit(store: &str, topic: &str) -> Finished {
+    s3mq(&format!(
+        "bench {store} {topic} --commit-interval fit --duration 60s --json"
+    ))
+    .run()
+}
+
+fn usd(bench: &Finished, column: &str) -> f64 {
+    json_lines(bench.exits(0))[0][column].as_f64().unwrap()
+}
+
 #[test]
-fn a_fit_to_a_faster_store_is_billed_for_the_interval_that_s3_would_need() {
-    let options = "--rate 20 --slo p75<500ms --commit-interval fit --duration 60s --json";
-    let bench = |store: &str| s3mq(&format!("bench {options} {store}")).run();
+fn a_fit_to_a_faster_store_is_billed_for_the_settings_that_s3_would_need() {
+    // Six quiet producers would race on S3, so they get group commit only there.
+    for topic in [
+        "--rate 20 --slo p75<400ms",
+        "--rate 30 --slo p75<600ms --producers 6",
+    ] {
+        let on_s3 = short_fit("--store-model s3-standard", topic);
+        let on_minio = short_fit(MINIO_AT_S3_PRICES, topic);
 
-    let on_s3 = bench("--store-model s3-standard");
-    let on_minio = bench("--store-model minio-lan --prices s3-standard");
-    let unpriced = bench("--store-model minio-lan");
+        let s3_usd = usd(&on_s3, "bill_usd_per_month");
+        let billed_usd = usd(&on_minio, "bill_with_all_commits_usd_per_month");
+        assert!(
+            (billed_usd / s3_usd - 1.0).abs() < 0.1,
+            "{topic}: {billed_usd} {s3_usd}"
+        );
+        let report = Finished::report_text(&on_minio.path("benchmark-results"));
+        assert!(report.contains("S3 Standard would need a commit interval of about"));
+    }
+}
 
-    let s3_usd = json_lines(on_s3.exits(0))[0]["bill_usd_per_month"]
-        .as_f64()
-        .unwrap();
-    let row = json_lines(on_minio.exits(0)).remove(0);
-    let counted_usd = row["bill_usd_per_month"].as_f64().unwrap();
-    let billed_usd = row["bill_with_all_commits_usd_per_month"].as_f64().unwrap();
-    assert!(counted_usd < 0.8 * s3_usd, "{counted_usd} {s3_usd}");
-    assert!(
-        (billed_usd / s3_usd - 1.0).abs() < 0.1,
-        "{billed_usd} {s3_usd}"
-    );
-    let report = Finished::report_text(&on_minio.path("benchmark-results"));
-    assert!(report.contains("S3 would need a commit interval of about"));
+#[test]
+fn an_objective_beyond_the_reach_of_s3_raises_the_bill_only_at_its_prices() {
+    let topic = "--rate 20 --slo p75<120ms";
+
+    let priced = short_fit(MINIO_AT_S3_PRICES, topic);
+    let unpriced = short_fit("--store-model minio-lan", topic);
+
+    let counted_usd = usd(&priced, "bill_usd_per_month");
+    assert!(usd(&priced, "bill_with_all_commits_usd_per_month") > 1.2 * counted_usd);
+    let report = Finished::report_text(&priced.path("benchmark-results"));
+    assert!(report.contains("S3 Standard would probably miss the objective"));
     assert!(unpriced.exits(0).result(20)["result"]["fewer_commits"].is_null());
 }
 

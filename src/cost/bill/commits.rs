@@ -5,6 +5,8 @@ use crate::base::units::Rate;
 use crate::cost::workload::writes::Writes;
 use crate::cost::{Deployment, Stored, Traffic};
 use crate::results::result::{FewerCommits, Outcome, StepReport};
+use crate::spec::GroupCommit;
+use crate::spec::info::PricedFit;
 use crate::spec::workload::Arrival;
 
 /// A run may lack this share of its commits. Producers extend an interval by up to a tenth to
@@ -14,28 +16,25 @@ pub(crate) const COMMIT_TOLERANCE: f64 = 0.1;
 const BILL_TOLERANCE: f64 = 0.03;
 
 impl Deployment {
-    /// Returns the bill with all commits, if a sustained run made clearly too few.
-    /// `priced_interval_ms` is the longest interval that the priced store may have.
+    /// Returns the bill with all commits, if a sustained run made clearly too few. With a
+    /// `priced_fit` that is shorter than the run's interval, all commits are those of that fit.
     pub(crate) fn fewer_commits(
         &self,
         step: &StepReport,
-        priced_interval_ms: Option<u64>,
+        priced_fit: Option<PricedFit>,
     ) -> Option<FewerCommits> {
         let is_sustained = step.verdict.outcome == Outcome::Sustained;
         if self.has_auto_interval || step.bill.is_none() || !is_sustained {
             return None;
         }
-        let priced_interval_ms =
-            priced_interval_ms.filter(|&ms| ms as f64 / 1e3 < self.commit_seconds);
-        let mut priced = self.clone();
-        if let Some(ms) = priced_interval_ms {
-            priced.commit_seconds = ms as f64 / 1e3;
-        }
+        let priced_fit =
+            priced_fit.filter(|fit| (fit.interval_ms as f64 / 1e3) < self.commit_seconds);
+        let priced = priced_fit.map_or_else(|| self.clone(), |fit| self.with_fit(fit));
         let seconds = step.producer.sending_seconds;
         let expected = priced.expected_writes(step);
         let falls_short =
             (step.producer.commits as f64) < (1.0 - COMMIT_TOLERANCE) * expected.commits;
-        if !falls_short {
+        if !falls_short && priced_fit.is_none() {
             return None;
         }
 
@@ -58,8 +57,17 @@ impl Deployment {
             measured_per_second: traffic.entries.objects,
             expected_per_second: all.commits,
             usd_per_month,
-            priced_interval_ms,
+            priced_fit,
         })
+    }
+
+    fn with_fit(&self, fit: PricedFit) -> Self {
+        let mut fitted = self.clone();
+        fitted.commit_seconds = fit.interval_ms as f64 / 1e3;
+        if fit.group_commit.is_some() {
+            fitted.group_commit = GroupCommit::of_option(fit.group_commit);
+        }
+        fitted
     }
 
     /// The fewest files and commits that the run's messages would take on the priced store.

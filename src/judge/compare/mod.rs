@@ -259,7 +259,8 @@ impl Comparison {
                     {
                         row.min_difference = COMMIT_TOLERANCE;
                         self.notes.push(format!(
-                            "{point}: some runs made too few commits, so their cost is calculated"
+                            "{point}: some runs made fewer commits than the priced store would, so \
+                             their cost is calculated"
                         ));
                     }
                     self.rows.push(row);

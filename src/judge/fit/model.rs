@@ -9,33 +9,43 @@ use crate::spec::info::{RunInfo, StoreModel};
 /// The size of a data file and the interval depend on each other. They have settled after this many
 /// rounds.
 const ROUNDS: usize = 4;
+/// Below this percentile, slow requests hardly move the latency.
+const TAIL_SHARE: f64 = 0.9;
 
 impl Fitter {
     /// The settings that would fit on a store `model`; `None` for a run on Kafka.
     pub(crate) fn on_model(&self, model: &StoreModel, info: &RunInfo) -> Option<Fit> {
         let deployment = Deployment::of_run(info)?;
         let operation = |name| Operation::of(model, name);
-        let commit = operation("put-conditional");
-        let for_the_log = commit.slow_seconds() + operation("get").slow_seconds();
-
         let mut alone = self.first_guess().seconds();
         for _ in 0..ROUNDS {
             let messages =
                 deployment.file_fill(self.rate, alone) * deployment.messages_per_full_file;
             let bytes = messages * deployment.messages.raw_bytes() / deployment.messages.ratio();
-            let for_the_file =
-                operation("put").seconds_for(bytes) + operation("get").seconds_for(bytes);
-            alone = self
-                .interval_for(|_, _| for_the_file + for_the_log)
-                .max(0.0);
+            let for_the_bytes =
+                operation("put").transfer_seconds(bytes) + operation("get").transfer_seconds(bytes);
+            let seconds =
+                self.interval_for(|_, share| for_the_bytes + requests_seconds(model, share));
+            alone = seconds.max(0.0);
         }
 
-        let mut round_trips = 0.0;
-        for name in ["put", "put-conditional", "get", "get"] {
-            round_trips += operation(name).typical_seconds();
-        }
+        let round_trips = requests_seconds(model, 0.5);
         Some(self.with_best_commits(alone, round_trips, info.spec.expects_group_commit()))
     }
+}
+
+/// The time of the four requests of a message that has waited for this `share` of the interval.
+fn requests_seconds(model: &StoreModel, share: f64) -> f64 {
+    let mut seconds = 0.0;
+    for name in ["put", "put-conditional", "get", "get"] {
+        let operation = Operation::of(model, name);
+        if share < TAIL_SHARE {
+            seconds += operation.typical_seconds();
+        } else {
+            seconds += operation.slow_seconds();
+        }
+    }
+    seconds
 }
 
 /// The figures of one operation of a model. An operation that the model lacks takes no time.
@@ -64,11 +74,11 @@ impl<'a> Operation<'a> {
         ms.map_or(typical, |ms| typical.midpoint(ms / 1e3))
     }
 
-    fn seconds_for(self, bytes: f64) -> f64 {
+    fn transfer_seconds(self, bytes: f64) -> f64 {
         let first_bytes = self.figure("first_bytes").unwrap_or(0.0).min(bytes);
         let speed = |name| self.figure(name).unwrap_or(f64::INFINITY);
         let first_seconds = first_bytes / speed("first_bytes_per_second");
         let further_seconds = (bytes - first_bytes) / speed("bytes_per_second");
-        self.slow_seconds() + first_seconds + further_seconds
+        first_seconds + further_seconds
     }
 }

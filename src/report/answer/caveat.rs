@@ -12,6 +12,7 @@ use crate::cost::BillRange;
 use crate::judge::search::AtLeast;
 use crate::results::hosts::HostNames;
 use crate::results::result::FewerCommits;
+use crate::spec::info::PricedFit;
 
 /// The short answer gives the evidence for its caveats only if it has at most this many.
 const MAX_EXPLAINED: usize = 2;
@@ -59,7 +60,8 @@ pub(super) enum Caveat {
     StretchedInterval,
     /// The interval was fitted to a faster store than the one whose prices are shown.
     ShorterOnPricedStore {
-        interval_ms: u64,
+        store: String,
+        fit: PricedFit,
     },
     ShortRun(ShortRun),
     /// The cost differs between the three thirds of the run. The range goes from the cheapest third
@@ -97,9 +99,13 @@ impl Caveat {
             Self::StretchedInterval => {
                 "the store was too slow for the commit interval, so the run made fewer commits"
             }
-            Self::ShorterOnPricedStore { interval_ms } => &format!(
-                "S3 would need a commit interval of about {} ms, so the higher bill counts",
-                grouped(*interval_ms)
+            Self::ShorterOnPricedStore { store, fit } if fit.meets_objective => &format!(
+                "{store} would need a commit interval of about {} ms, so the higher bill counts",
+                grouped(fit.interval_ms)
+            ),
+            Self::ShorterOnPricedStore { store, .. } => &format!(
+                "{store} would probably miss the objective at any commit interval, and the higher \
+                 bill is for its shortest"
             ),
             Self::ShortRun(_) => "the run is too short",
             Self::UnevenCost(_) => "the run is too uneven to be sure of the cost (~)",

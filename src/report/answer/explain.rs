@@ -286,17 +286,21 @@ impl Findings {
 
         let mut caveats = Vec::new();
         caveats.extend(ShortRun::new(run).map(Caveat::ShortRun));
+        let fewer_commits = run.measured.fewer_commits;
+        let was_slowed = fewer_commits.is_some_and(|fewer| fewer.priced_fit.is_none());
         for &doubt in &run.cost.doubts {
             match doubt {
                 // The missing commits explain the unevenness.
-                CostDoubt::Uneven(_)
-                    if run.measured.fewer_commits.is_some() && run.shows_dollars => {}
+                CostDoubt::Uneven(_) if was_slowed && run.shows_dollars => {}
                 CostDoubt::Uneven(bills) if run.shows_dollars => {
                     caveats.push(Caveat::UnevenCost(bills))
                 }
                 CostDoubt::Uneven(_) => caveats.push(Caveat::UnevenRequests),
-                CostDoubt::FewerCommits(fewer) => caveats.push(match fewer.priced_interval_ms {
-                    Some(interval_ms) => Caveat::ShorterOnPricedStore { interval_ms },
+                CostDoubt::FewerCommits(fewer) => caveats.push(match fewer.priced_fit {
+                    Some(fit) => Caveat::ShorterOnPricedStore {
+                        store: run.price_list().to_owned(),
+                        fit,
+                    },
                     None if run.shows_dollars => Caveat::FewerCommits(Some(fewer)),
                     None => Caveat::StretchedInterval,
                 }),

@@ -18,7 +18,7 @@ use crate::judge::shows_dollars;
 use crate::results::hosts::StoreAccess;
 use crate::run::bench::Config;
 use crate::run::launch::local::StoreFlags;
-use crate::spec::info::{Fitted, RunInfo};
+use crate::spec::info::{Fitted, PricedFit, RunInfo};
 use crate::spec::options::value_name;
 use crate::spec::store::{StoreKind, StoreTraits};
 use crate::transport::delta::{Tables, fault_counts};
@@ -65,16 +65,16 @@ impl ConnectedStore {
         record_prices(info, &variant.prices, &known)?;
 
         if variant.args.transport.has_kafka() || shows_dollars(info, &info.goals) {
-            let interval_ms = fit_on_priced_store(&variant.config);
-            variant.config.info.price_basis.priced_interval_ms = interval_ms;
+            let priced_fit = fit_on_priced_store(&variant.config);
+            variant.config.info.price_basis.priced_fit = priced_fit;
         }
         Ok(())
     }
 }
 
-/// The commit interval that the store whose prices are shown would need, by its model. A fit to a
+/// The settings that the store whose prices are shown would need, by its model. A fit to a
 /// faster store is longer, so its bill would be too low for the priced store.
-fn fit_on_priced_store(config: &Config) -> Option<u64> {
+fn fit_on_priced_store(config: &Config) -> Option<PricedFit> {
     let info = &config.info;
     let tariff = Tariff::new(info);
     if config.fit.is_none() || tariff.is_on_priced_store {
@@ -82,8 +82,11 @@ fn fit_on_priced_store(config: &Config) -> Option<u64> {
     }
     let model = Model::built_in(tariff.priced_store?.model()?).ok()??;
     let fit = Fitter::new(info, &config.rates)?.on_model(&described(&model), info)?;
-    let meets_objective = fit.fitted == Fitted::Longest;
-    meets_objective.then_some(fit.interval_ms)
+    Some(PricedFit {
+        interval_ms: fit.interval_ms,
+        group_commit: fit.group_commit,
+        meets_objective: fit.fitted == Fitted::Longest,
+    })
 }
 
 impl SetupArgs {

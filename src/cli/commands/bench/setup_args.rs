@@ -248,7 +248,7 @@ impl SetupArgs {
                 prices_given: price_file.has_store_prices(),
                 priced_store,
                 kms_per_million: None,
-                priced_interval_ms: None,
+                priced_fit: None,
                 kafka_prices: price_file.kafka.clone(),
                 kafka_prices_given: price_file.has_kafka,
                 kafka_partitions: self.transport.kafka.kafka_partitions,
