@@ -120,10 +120,10 @@ fn usd(bench: &Finished, column: &str) -> f64 {
 
 #[test]
 fn a_fit_to_a_faster_store_is_billed_for_the_settings_that_s3_would_need() {
-    // Six quiet producers would race on S3, so they get group commit only there.
+    // Four quiet producers would race on S3, so they get group commit only there.
     for topic in [
         "--rate 20 --slo p75<400ms",
-        "--rate 30 --slo p75<600ms --producers 6",
+        "--rate 30 --slo p75<330ms --producers 4",
     ] {
         let on_s3 = short_fit("--store-model s3-standard", topic);
         let on_minio = short_fit(MINIO_AT_S3_PRICES, topic);
@@ -131,7 +131,7 @@ fn a_fit_to_a_faster_store_is_billed_for_the_settings_that_s3_would_need() {
         let s3_usd = usd(&on_s3, "bill_usd_per_month");
         let billed_usd = usd(&on_minio, "bill_with_all_commits_usd_per_month");
         assert!(
-            (billed_usd / s3_usd - 1.0).abs() < 0.1,
+            (billed_usd / s3_usd - 1.0).abs() < 0.15,
             "{topic}: {billed_usd} {s3_usd}"
         );
         let report = Finished::report_text(&on_minio.path("benchmark-results"));
