@@ -136,6 +136,7 @@ fn a_fit_to_a_faster_store_is_billed_for_the_settings_that_s3_would_need() {
         );
         let report = Finished::report_text(&on_minio.path("benchmark-results"));
         assert!(report.contains("S3 Standard would need a commit interval of about"));
+        assert!(report.contains("for the commits that the run lacked"));
     }
 }
 

@@ -287,6 +287,13 @@ fn request_cost_note(run: &Run) -> String {
     if run.info.spec.topic.features.retention.is_some() && !counts_retention {
         note += ", not counting the requests of retention";
     }
+    if let Some(fewer) = run.measured.fewer_commits {
+        let missing_usd = fewer.usd_per_month - cost.low_usd;
+        note += &format!(
+            "; {} for the commits that the run lacked",
+            dollars(missing_usd)
+        );
+    }
     if run.tariff.bill_lacks_polls(&run.measured) {
         note += &format!(
             "; up to {} for polling on a cloud store",
