@@ -29,7 +29,7 @@ pub struct RoundPreview {
     pub subscriptions_behind: Vec<SubscriptionBehind>,
 }
 
-/// A [`RoundPreview`], with what the round would do besides expiring files.
+/// What a round would expire, and what else it would do.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RoundEffects {
