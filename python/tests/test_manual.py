@@ -67,7 +67,7 @@ def test_the_recipe_for_dead_letters_handles_those_of_one_subscription(queue: s3
         variables["dead_letters"].stop()
 
     variables = {"queue": queue, "handle": handle}
-    exec(recipe, variables)
+    exec(recipe, variables)  # noqa: S102
 
     assert handled == [b"bad for billing"]
     assert queue.dead_letters().statistics("billing").backlog == 0
