@@ -102,15 +102,9 @@ PARTS = {
     "sample": Part(sample.measure, {README: sample.render}, {"seconds": 7}),
     "models": Part(models.measure, {MEASUREMENTS: models.render}, {"seconds": 30}),
     "deltalake": Part(
-        clients.measure, {MEASUREMENTS: clients.render}, {"seconds": 300, "versions": 10_000}, {"versions": 50}
+        clients.measure, {MEASUREMENTS: clients.render}, {"seconds": 40, "versions": 10_000}, {"versions": 50}
     ),
-    "pathway": Part(
-        pathway.measure,
-        {MEASUREMENTS: pathway.render},
-        {"seconds": 300, "seconds_at_100ms": 60, "whole_range": False},
-        {"seconds_at_100ms": 2},
-        servers=(MINIO,),
-    ),
+    "pathway": Part(pathway.measure, {MEASUREMENTS: pathway.render}, {"seconds": 30}, servers=(MINIO,)),
     "floor": Part(
         floor.measure,
         {BENCHMARKS: floor.render, NO_PAGE: floor.render_goals},
@@ -147,12 +141,12 @@ PARTS = {
     "month": Part(
         month.measure,
         {BENCHMARKS: month.render},
-        {"files": [2_600_000, 26_000_000], "listed_files": 2_600_000, "wheel": ""},
-        {"files": [10_000, 100_000], "listed_files": 10_000},
+        {"files": [2_600_000, 13_000_000], "wheel": ""},
+        {"files": [10_000, 100_000]},
         servers=(MINIO,),
     ),
     "queries": Part(
-        queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
+        queries.measure, {BENCHMARKS: queries.render}, {"versions": 86_400, "runs": 1}, {"versions": 1_100}
     ),
     "python": Part(
         python.measure,

@@ -72,11 +72,6 @@ class Log:
         entries = (self.directory / f"{version:020}.json" for version in versions)
         self.link(self.directory / f"{last:020}.json", entries)
 
-    def store_data_files(self, count: int) -> None:
-        """Stores the first data files that `write_checkpoint` names, all with the content of one log entry."""
-        files = (self.directory.parent / name for name in islice(file_names(), count))
-        self.link(self.directory / f"{YOUNG_VERSIONS:020}.json", files)
-
     def link(self, original: Path, copies: Iterable[Path]) -> None:
         """Gives a small object further names. MinIO keeps such an object as a directory with one file."""
         for count, copy in enumerate(copies):

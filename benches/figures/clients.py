@@ -4,7 +4,7 @@ import json
 from dataclasses import asdict, dataclass
 
 from .beside_kafka import server
-from .markdown import NO_FIGURE, command, ms, ms_above, origin, published_p99_us, table
+from .markdown import command, ms, ms_above, origin, published_p99_us, table
 from .run import MINIO, Json, Run, latency, verdict, within
 
 RATE = 10_000
@@ -35,17 +35,11 @@ def bench(run: Run, setting: Setting) -> list[Json]:
     for client in CLIENTS:
         stored = json.loads((run.scratch / f"benchmark-results/client-{client}/{RATE}.json").read_text())
         result = stored["result"]
-        producer = result["producer"]
-        requests = producer["running_requests"] + result["consumer"]["running_requests"]
-        ends = [result["aging"]["early"], result["aging"]["late"]] if result.get("aging") else []
         row = {
             "client": client,
             "deltalake_version": stored["run"]["deltalake_version"],
             # Beside the column `client`, the usual remark would seem to be about the library.
             "verdict": verdict(result).replace("slow client", "slow machine"),
-            "commits": producer["commits"],
-            "lists": sum(request["attempts"] for request in requests if request["purpose"] == "list"),
-            "aging": [end["commit_time"]["p50_us"] for end in ends],
         }
         rows.append(asdict(setting) | latency(result) | row)
     return rows
@@ -88,32 +82,17 @@ def latency_cells(ours: Json, library: Json) -> list[str]:
     ]
 
 
-def commit_cells(ours: Json, library: Json, seconds: int) -> list[str]:
-    return [
-        *setting_cells(library),
-        *(f"{row['commits'] / seconds:.1f}" for row in (library, ours)),
-        *(f"{row['lists'] / row['commits']:.1f}" for row in (library, ours)),
-        " to ".join(map(ms, library["aging"])) or NO_FIGURE,
-    ]
-
-
 def render(document: Json) -> list[str]:
     seconds = document["seconds"]
     our_rows, library_rows = ([row for row in document["rows"] if row["client"] == name] for name in CLIENTS)
-    latencies, commits = [], []
-    for ours, library in zip(our_rows, library_rows, strict=True):
-        latencies.append(latency_cells(ours, library))
-        commits.append(commit_cells(ours, library, seconds))
+    rows = [latency_cells(ours, library) for ours, library in zip(our_rows, library_rows, strict=True)]
 
     first = document["rows"][0]
     setting = Setting(first["store"], first["interval_ms"])
     latency_columns = ["the library's p50", "p50 above s3mq's", "the library's p99", "p99 above s3mq's", "verdict"]
-    commit_columns = [f"{who}'s {what}" for what in ("commits/s", "LISTs per commit") for who in ("the library", "s3mq")]
     versions = f", deltalake {first['deltalake_version']} and {document['servers']}"
     return [
         command(setting.arguments(seconds)),
-        table(["store", "commit interval", *latency_columns], latencies),
-        "The same runs made these commits:",
-        table(["store", "commit interval", *commit_columns, "a commit, early to late"], commits),
+        table(["store", "commit interval", *latency_columns], rows),
         origin(document, f"{versions}. Each row is from one run of {seconds} s with each client"),
     ]

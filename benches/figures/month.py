@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from .aged import YOUNG_VERSIONS, Log, execute
-from .markdown import NO_FIGURE, origin, table
+from .markdown import origin, table
 from .python import interpreter
 from .run import RSS_UNIT_BYTES, Json, Process, Run, check, within
 
@@ -18,7 +18,6 @@ JOBS = {
     "round": "a round of `maintain`",
     "library_round": "a round in the library",
     "preview": "`maintain --dry-run`",
-    "listing": "a round of `maintain` that lists the files",
 }
 RETENTION_SECONDS = 31 * 86_400
 # After this many commits, a checkpoint is overdue for a producer with the shortest checkpoint interval.
@@ -74,10 +73,6 @@ def measure_queue(run: Run, files: int) -> Json:
         "round": in_commands(run, log, maintain),
         "preview": in_commands(run, log, f"{maintain} --dry-run"),
     }
-    if files <= run["listed_files"]:
-        log.store_data_files(files)
-        os.sync()
-        jobs["listing"] = in_commands(run, log, maintain)
 
     named_files = json.loads(log.read("_last_checkpoint"))["numOfAddFiles"]
     check(named_files > files, f"the last checkpoint has only {named_files:,} data files")
@@ -90,12 +85,10 @@ def measure(run: Run) -> Json:
 
 
 def cell(cost: Json) -> str:
-    return f"{cost['megabytes']:,.0f} MB, {cost['seconds']:,.1f} s" if cost else NO_FIGURE
+    return f"{cost['megabytes']:,.0f} MB, {cost['seconds']:,.1f} s"
 
 
 def for_each_million(small: Json, large: Json, job: str) -> Json:
-    if job not in large["jobs"]:
-        return None
     millions = (large["files"] - small["files"]) / 1e6
     return {unit: (large["jobs"][job][unit] - small["jobs"][job][unit]) / millions for unit in ("megabytes", "seconds")}
 
@@ -104,7 +97,7 @@ def render(document: Json) -> list[str]:
     small, *_, large = queues = document["queues"]
     rows = []
     for job, label in JOBS.items():
-        costs = [queue["jobs"].get(job) for queue in queues]
+        costs = [queue["jobs"][job] for queue in queues]
         rows.append([label, *map(cell, costs), cell(for_each_million(small, large, job))])
 
     columns = ["", *(f"{queue['files'] / 1e6:g} million files" for queue in queues), "each further million"]

@@ -14,6 +14,9 @@ from uuid import uuid4
 from .markdown import goal, origin, runs_of, table, thousands
 from .run import KAFKA, ROOT, SCRIPTS, Json, Process, Run, output, within
 
+# These scripts run on an older Python, for the sake of DuckDB's extension.
+USERS_PYTHON = "python3.15"
+
 # For the command and each function of python_roles.py: its label, and our goal as a multiple of confluent-kafka's rate.
 WORKS = {
     "send": ("sending one message at a time (`send`)", 1),
@@ -30,7 +33,7 @@ def interpreter(wheel: str, scratch: Path, packages: tuple[str, ...] = ("conflue
     if wheel and (ROOT / wheel).is_dir():
         return ROOT / wheel / "bin" / "python"
     wheel = str(ROOT / (wheel or output(SCRIPTS / "release/wheel.sh", "target/wheels")))
-    output(sys.executable, "-m", "venv", scratch / "venv")
+    output(USERS_PYTHON, "-m", "venv", scratch / "venv")
     pip = [str(scratch / "venv/bin/pip"), "install", "--quiet", "--disable-pip-version-check"]
     output(*pip, "--constraint=python/tests/requirements.txt", wheel, *packages)
     return scratch / "venv/bin/python"
