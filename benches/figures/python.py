@@ -14,7 +14,7 @@ from uuid import uuid4
 from .markdown import goal, origin, runs_of, table, thousands
 from .run import KAFKA, ROOT, SCRIPTS, Json, Process, Run, output, within
 
-# These scripts run on an older Python, for the sake of DuckDB's extension.
+# The package is measured on the Python that users have. These scripts run on an older one, because of DuckDB.
 USERS_PYTHON = "python3.15"
 
 # For the command and each function of python_roles.py: its label, and our goal as a multiple of confluent-kafka's rate.
