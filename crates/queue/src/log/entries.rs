@@ -25,6 +25,10 @@ const MAX_AHEAD_BYTES: usize = 16 << 20;
 const TOO_EARLY: Duration = Duration::from_secs(1);
 /// How many versions each round of a search requests.
 const PROBES: u64 = 16;
+/// A look ahead requests each of this many next versions. From there on, it doubles the distance
+/// `DOUBLINGS` times.
+const NEXT_VERSIONS: u64 = 16;
+const DOUBLINGS: u32 = 16;
 
 /// The answer to a GET of a log entry.
 #[derive(Clone, Debug)]
@@ -179,4 +183,19 @@ pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, C
         known = search(lake, unknown, |read| read.bytes.is_none()).await? - 1;
     }
     Ok(known)
+}
+
+/// Requests each of the [`NEXT_VERSIONS`] versions after `version`, and further versions at
+/// doubling distances. Returns the latest entry found. Entries beyond a gap are found if the gap is
+/// shorter than `NEXT_VERSIONS`, or if they span at least as many versions as the gap.
+pub(super) async fn look_ahead(lake: &Lake, version: u64) -> Result<Option<ReadEntry>, CoreError> {
+    let far = (1..=DOUBLINGS).map(|doublings| NEXT_VERSIONS << doublings);
+    let distances = (1..=NEXT_VERSIONS).chain(far);
+    let requests = distances.map(|distance| lake.read_backlog_entry(version + distance));
+    let mut reads = try_join_all(requests).await?;
+    if reads.iter().all(|read| read.bytes.is_none()) {
+        // Ask twice, since a single 404 may be wrong.
+        reads.push(lake.read_backlog_entry(version + 1).await?);
+    }
+    Ok(reads.into_iter().rfind(|read| read.bytes.is_some()))
 }

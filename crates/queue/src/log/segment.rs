@@ -22,21 +22,16 @@
 //! Neither retention nor another client's log cleanup leaves such a gap, since both stop at a
 //! checkpoint.
 
-use futures::future::{try_join, try_join_all, try_join3};
+use futures::future::{try_join, try_join3};
 use s3mq_seam::scaled;
 use tokio::time::timeout;
 
 use super::blocks::checkpoint_up_to;
 use super::cleaned::noted_cut;
-use super::entries::{ReadEntry, search};
+use super::entries::{ReadEntry, look_ahead, search};
 use super::lake::Lake;
 use super::{LONG_LOG, SHORTCUT_TIMEOUT};
 use crate::error::CoreError;
-
-/// A look ahead requests each of this many next versions. From there on, it doubles the distance
-/// `DOUBLINGS` times.
-const NEXT_VERSIONS: u64 = 16;
-const DOUBLINGS: u32 = 16;
 
 /// How often the end of the log is searched for. A single search may stop early at a wrong 404.
 const SEARCHES: u32 = 2;
@@ -177,21 +172,6 @@ async fn was_just_written(lake: &Lake, version: u64) -> Result<bool, CoreError> 
     let read = lake.read_backlog_entry(version).await?;
     let store = lake.store();
     Ok(store.clock().is_some() && store.now_ms().abs_diff(read.written_ms) <= RUNNING_MS)
-}
-
-/// Requests each of the [`NEXT_VERSIONS`] versions after `version`, and further versions at
-/// doubling distances. Returns the latest entry found. Entries beyond a gap are found if the gap is
-/// shorter than `NEXT_VERSIONS`, or if they span at least as many versions as the gap.
-async fn look_ahead(lake: &Lake, version: u64) -> Result<Option<ReadEntry>, CoreError> {
-    let far = (1..=DOUBLINGS).map(|doublings| NEXT_VERSIONS << doublings);
-    let distances = (1..=NEXT_VERSIONS).chain(far);
-    let requests = distances.map(|distance| lake.read_backlog_entry(version + distance));
-    let mut reads = try_join_all(requests).await?;
-    if reads.iter().all(|read| read.bytes.is_none()) {
-        // Ask twice, since a single 404 may be wrong.
-        reads.push(lake.read_backlog_entry(version + 1).await?);
-    }
-    Ok(reads.into_iter().rfind(|read| read.bytes.is_some()))
 }
 
 /// The size of a version's checkpoint; `None` if the checkpoint or the version's entry is missing,
