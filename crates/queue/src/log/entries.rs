@@ -185,6 +185,16 @@ pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, C
     Ok(known)
 }
 
+/// Like [`latest_version`], but doesn't take a gap for the end of the log if [`look_ahead`] sees
+/// past it.
+pub(crate) async fn latest_version_past_gap(lake: &Lake, known: u64) -> Result<u64, CoreError> {
+    let latest = latest_version(lake, known).await?;
+    match look_ahead(lake, latest).await? {
+        Some(later) => latest_version(lake, later.version).await,
+        None => Ok(latest),
+    }
+}
+
 /// Requests each of the [`NEXT_VERSIONS`] versions after `version`, and further versions at
 /// doubling distances. Returns the latest entry found. Entries beyond a gap are found if the gap is
 /// shorter than `NEXT_VERSIONS`, or if they span at least as many versions as the gap.

@@ -23,7 +23,7 @@ use crate::consume::received::ReceivedBatch;
 use crate::data::columns::Layout;
 use crate::data::parquet_file::{self, FileError, IsDeleted};
 use crate::error::CoreError;
-use crate::log::entries::{Entries, latest_version};
+use crate::log::entries::{Entries, latest_version, latest_version_past_gap};
 use crate::log::entry::{Add, Entry};
 use crate::log::lake::Lake;
 use crate::table::deletion_vectors::deleted_rows;
@@ -259,8 +259,12 @@ impl BacklogCounter {
             return Ok(None);
         };
 
-        let last_counted = self.unread_versions.end.saturating_sub(1);
-        let latest = latest_version(lake, existing.max(last_counted)).await?;
+        // Consumers stop at a gap, so the backlog behind it must show. Looking past a gap takes
+        // dozens of GETs, which a later count saves by going on from the last one's end.
+        let latest = match self.unread_versions.end.checked_sub(1) {
+            Some(last_counted) => latest_version(lake, existing.max(last_counted)).await?,
+            None => latest_version_past_gap(lake, existing).await?,
+        };
         Ok(Some(existing.max(start)..latest + 1))
     }
 

@@ -25,6 +25,22 @@ async fn count(
 }
 
 #[s3mq_testkit::test]
+async fn the_messages_behind_a_gap_in_the_log_count_as_backlog() {
+    let store = TestStore::embedded().await;
+    for missing in [3, 4, 5] {
+        let queue = new_queue(&store, &format!("gap-{missing}"));
+        fill(&queue, 8, 200).await;
+        open(&billing(&queue)).await.close().await.unwrap();
+        queue.seek("billing", StartAt::Version(3)).await.unwrap();
+        let whole = backlog(&queue).await;
+
+        store.delete(&entry(&queue, missing)).await;
+
+        assert_eq!(backlog(&queue).await, whole - 1, "without {missing}");
+    }
+}
+
+#[s3mq_testkit::test]
 #[ignore = "slow"]
 async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     let store = TestStore::embedded().await;
