@@ -237,6 +237,18 @@ fn producers_that_race_for_versions_get_no_interval_that_slows_them_further() {
 }
 
 #[test]
+fn a_correction_does_not_make_producers_race_for_versions() {
+    let slower = "action = 'delay'\nmethod = 'PUT'\nkey = '*.parquet'\nafter = 250\ndelay_ms = 90";
+    let command = fit("--slo p75<640ms --producers 4 --group-commit=false");
+
+    let bench = with_rule(command, slower).run();
+
+    // A shorter interval would only raise the median latency and the bill.
+    let fitted_ms = interval_ms(&bench.result(20));
+    assert!(fitted_ms > 500, "{fitted_ms}");
+}
+
+#[test]
 fn each_client_and_each_repetition_has_the_interval_of_its_variant() {
     let options = "--slo p75<2s --duration 20s --vary message-size=100B,2MB --repeat 2";
     let command = format!(

@@ -191,7 +191,10 @@ impl Fitter {
         if run.outcome() != Outcome::Sustained || !may_miss || is_at_its_best {
             return None;
         }
-        let mut fit = self.fit(run, self.corrected_seconds(run));
+        // The run may have missed because its producers race, so it proves no shorter interval.
+        let shortest = self.shortest_seconds(round_trips_seconds(run), run.has_group_commit());
+        let seconds = self.corrected_seconds(run);
+        let mut fit = at_least(shortest, seconds, self.group_commit_of(run));
         if fit.seconds() >= interval_seconds(run) {
             return None;
         }
@@ -233,13 +236,16 @@ impl Fitter {
 
     /// This interval with the commits of the `run`, unless its store can't commit so often.
     fn fit(&self, run: &Run, seconds: f64) -> Fit {
-        let has_group_commit = run.has_group_commit();
         let mut shortest = MIN_SECONDS;
         if seconds < PROVEN_SHARE * interval_seconds(run) {
-            shortest = self.shortest_seconds(round_trips_seconds(run), has_group_commit);
+            shortest = self.shortest_seconds(round_trips_seconds(run), run.has_group_commit());
         }
-        let group_commit = self.deployment.as_ref().map(|_| has_group_commit);
-        at_least(shortest, seconds, group_commit)
+        at_least(shortest, seconds, self.group_commit_of(run))
+    }
+
+    /// Whether a run had group commit; `None` if the choice isn't ours.
+    fn group_commit_of(&self, run: &Run) -> Option<bool> {
+        self.deployment.as_ref().map(|_| run.has_group_commit())
     }
 
     /// Chooses group commit, given the interval that would fit without it. If the choice isn't
@@ -325,8 +331,12 @@ fn group_delay(round_trips: f64) -> f64 {
     round_trips / 2.0
 }
 
+/// The time of a message's four requests. If they weren't measured, as with injected faults, the
+/// quickest message shows it.
 fn round_trips_seconds(run: &Run) -> f64 {
-    run.measured.round_trips_us.unwrap_or(0) as f64 / 1e6
+    let latency = run.measured.consumer.latency.as_ref();
+    let quickest_us = latency.map_or(0, |latency| latency.min_us);
+    run.measured.round_trips_us.unwrap_or(quickest_us) as f64 / 1e6
 }
 
 fn interval_seconds(run: &Run) -> f64 {
