@@ -121,22 +121,25 @@ fn usd(bench: &Finished, column: &str) -> f64 {
 #[test]
 fn a_fit_to_a_faster_store_is_billed_for_the_settings_that_s3_would_need() {
     // Four quiet producers would race on S3, so they get group commit only there.
-    for topic in [
-        "--rate 20 --slo p75<400ms",
-        "--rate 30 --slo p75<330ms --producers 4",
+    for (rate, options, needs_group_commit) in [
+        (20, "--slo p75<400ms", false),
+        (30, "--slo p75<330ms --producers 4", true),
     ] {
+        let topic = &format!("--rate {rate} {options}");
         let on_s3 = short_fit("--store-model s3-standard", topic);
         let on_minio = short_fit(MINIO_AT_S3_PRICES, topic);
 
         let s3_usd = usd(&on_s3, "bill_usd_per_month");
         let billed_usd = usd(&on_minio, "bill_with_all_commits_usd_per_month");
         assert!(
-            (billed_usd / s3_usd - 1.0).abs() < 0.15,
+            (billed_usd / s3_usd - 1.0).abs() < 0.1,
             "{topic}: {billed_usd} {s3_usd}"
         );
+        let priced_fit = &on_minio.result(rate)["result"]["fewer_commits"]["priced_fit"];
+        assert_eq!(priced_fit["group_commit"] == true, needs_group_commit);
         let report = Finished::report_text(&on_minio.path("benchmark-results"));
         assert!(report.contains("S3 Standard would need a commit interval of about"));
-        assert!(report.contains("for the commits that the run lacked"));
+        assert!(report.contains("for further commits that the higher bill includes"));
     }
 }
 

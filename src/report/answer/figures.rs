@@ -290,7 +290,7 @@ fn request_cost_note(run: &Run) -> String {
     if let Some(fewer) = run.measured.fewer_commits {
         let missing_usd = fewer.usd_per_month - cost.low_usd;
         note += &format!(
-            "; {} for the commits that the run lacked",
+            "; {} for further commits that the higher bill includes",
             dollars(missing_usd)
         );
     }
