@@ -36,7 +36,7 @@ impl ModelArgs {
 }
 
 /// The built-in model of this name, or else the model in the file of this name.
-fn read_model(name: &str) -> Result<Model, String> {
+pub(crate) fn read_model(name: &str) -> Result<Model, String> {
     if let Some(model) = Model::built_in(&built_in_name(name)).map_err(|error| error.to_string())? {
         return Ok(model);
     }

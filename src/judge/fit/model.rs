@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Fit, Fitter};
 use crate::cost::Deployment;
-use crate::spec::info::{RunInfo, StoreModel};
+use crate::spec::info::{Fitted, PricedFit, RunInfo, StoreModel};
 
 /// The size of a data file and the interval depend on each other. They have settled after this many
 /// rounds.
@@ -17,6 +17,9 @@ impl Fitter {
     pub(crate) fn on_model(&self, model: &StoreModel, info: &RunInfo) -> Option<Fit> {
         let deployment = Deployment::of_run(info)?;
         let operation = |name| Operation::of(model, name);
+        let round_trips = requests_seconds(model, Operation::typical_seconds);
+        let slow_round_trips = requests_seconds(model, Operation::slow_seconds);
+
         let mut alone = self.first_guess().seconds();
         for _ in 0..ROUNDS {
             let messages =
@@ -24,28 +27,35 @@ impl Fitter {
             let bytes = messages * deployment.messages.raw_bytes() / deployment.messages.ratio();
             let for_the_bytes =
                 operation("put").transfer_seconds(bytes) + operation("get").transfer_seconds(bytes);
-            let seconds =
-                self.interval_for(|_, share| for_the_bytes + requests_seconds(model, share));
+            let seconds = self.interval_for(|_, share| {
+                if share < TAIL_SHARE {
+                    for_the_bytes + round_trips
+                } else {
+                    for_the_bytes + slow_round_trips
+                }
+            });
             alone = seconds.max(0.0);
         }
 
-        let round_trips = requests_seconds(model, 0.5);
         Some(self.with_best_commits(alone, round_trips, info.spec.expects_group_commit()))
+    }
+
+    /// Like [`Self::on_model`], for the model of the store whose prices are shown.
+    pub(crate) fn on_priced_store(&self, model: &StoreModel, info: &RunInfo) -> Option<PricedFit> {
+        let fit = self.on_model(model, info)?;
+        Some(PricedFit {
+            interval_ms: fit.interval_ms,
+            group_commit: fit.group_commit,
+            meets_objective: fit.fitted == Fitted::Longest,
+        })
     }
 }
 
-/// The time of the four requests of a message that has waited for this `share` of the interval.
-fn requests_seconds(model: &StoreModel, share: f64) -> f64 {
-    let mut seconds = 0.0;
-    for name in ["put", "put-conditional", "get", "get"] {
-        let operation = Operation::of(model, name);
-        if share < TAIL_SHARE {
-            seconds += operation.typical_seconds();
-        } else {
-            seconds += operation.slow_seconds();
-        }
-    }
-    seconds
+/// The time of a message's four requests, if each takes `seconds_of` its operation.
+fn requests_seconds<'a>(model: &'a StoreModel, seconds_of: fn(Operation<'a>) -> f64) -> f64 {
+    let names = ["put", "put-conditional", "get", "get"];
+    let operations = names.map(|name| Operation::of(model, name));
+    operations.map(seconds_of).iter().sum()
 }
 
 /// The figures of one operation of a model. An operation that the model lacks takes no time.

@@ -8,22 +8,21 @@ use super::prices::{KnownStore, record_prices};
 use super::setup::VariantSetup;
 use crate::base::exit::{Failure, interrupted};
 use crate::cli::VERSION;
-use crate::cli::flags::store_model::described;
+use crate::cli::flags::store_model::{described, read_model};
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::cli::store_access::{measure_access, traits_of};
 use crate::console::terminal::{print_faults, print_wrapped};
 use crate::cost::Tariff;
 use crate::judge::fit::Fitter;
-use crate::judge::shows_dollars;
 use crate::results::hosts::StoreAccess;
 use crate::run::bench::Config;
 use crate::run::launch::local::StoreFlags;
-use crate::spec::info::{Fitted, PricedFit, RunInfo};
+use crate::spec::info::{PricedFit, RunInfo};
 use crate::spec::options::value_name;
 use crate::spec::store::{StoreKind, StoreTraits};
 use crate::transport::delta::{Tables, fault_counts};
 use s3mq_queue::storage::{self, Backend, Credentials, Prefix, Store, UploadSettings};
-use s3mq_server::{Model, Server};
+use s3mq_server::Server;
 
 /// The store of a bench, once it is connected.
 pub(super) struct ConnectedStore {
@@ -64,8 +63,8 @@ impl ConnectedStore {
         };
         record_prices(info, &variant.prices, &known)?;
 
-        if variant.args.transport.has_kafka() || shows_dollars(info, &info.goals) {
-            let priced_fit = fit_on_priced_store(&variant.config);
+        if variant.args.shows_dollars(info) {
+            let priced_fit = fit_on_priced_store(&variant.config)?;
             variant.config.info.price_basis.priced_fit = priced_fit;
         }
         Ok(())
@@ -74,19 +73,18 @@ impl ConnectedStore {
 
 /// The settings that the store whose prices are shown would need, by its model. A fit to a
 /// faster store is longer, so its bill would be too low for the priced store.
-fn fit_on_priced_store(config: &Config) -> Option<PricedFit> {
+fn fit_on_priced_store(config: &Config) -> Result<Option<PricedFit>, Failure> {
     let info = &config.info;
     let tariff = Tariff::new(info);
     if config.fit.is_none() || tariff.is_on_priced_store {
-        return None;
+        return Ok(None);
     }
-    let model = Model::built_in(tariff.priced_store?.model()?).ok()??;
-    let fit = Fitter::new(info, &config.rates)?.on_model(&described(&model), info)?;
-    Some(PricedFit {
-        interval_ms: fit.interval_ms,
-        group_commit: fit.group_commit,
-        meets_objective: fit.fitted == Fitted::Longest,
-    })
+    let Some(name) = tariff.priced_store.and_then(StoreKind::model) else {
+        return Ok(None);
+    };
+    let model = read_model(name).map_err(Failure::runtime)?;
+    let fitter = Fitter::new(info, &config.rates);
+    Ok(fitter.and_then(|fitter| fitter.on_priced_store(&described(&model), info)))
 }
 
 impl SetupArgs {

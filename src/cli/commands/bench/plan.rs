@@ -13,7 +13,6 @@ use crate::console::terminal::{self, eprint_warning, print_styled, print_verbati
 use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::cost::{Cheaper, Recommendation};
 use crate::judge::fit::Fitter;
-use crate::judge::shows_dollars;
 use crate::report::answer::{PlanAnswer, PlannedRate};
 use crate::report::page::PlanChart;
 use crate::report::{DryRun, plan_answer};
@@ -269,7 +268,7 @@ fn bench_shows_dollars(setup: &Setup) -> bool {
     if setup.args().is_embedded() {
         info.environment.store_traits.kind = StoreKind::Embedded;
     }
-    setup.args().transport.has_kafka() || shows_dollars(&info, &info.goals)
+    setup.args().shows_dollars(&info)
 }
 
 #[cfg(test)]

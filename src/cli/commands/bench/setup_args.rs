@@ -24,6 +24,7 @@ use crate::cli::given_file::{self, TextFiles};
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::cost::add_sampled_compression;
+use crate::judge::shows_dollars;
 use crate::results::fleet::FleetArgs;
 use crate::run::bench::{Config, FitOptions, now};
 use crate::spec::info::{
@@ -375,5 +376,10 @@ impl SetupArgs {
     /// Whether the bench uses the embedded store.
     pub(crate) fn is_embedded(&self) -> bool {
         self.transport.has_delta() && self.storage.backend() == BackendArg::Embedded
+    }
+
+    /// Whether the answer of a bench with these runs gives its costs in dollars.
+    pub(super) fn shows_dollars(&self, info: &RunInfo) -> bool {
+        self.transport.has_kafka() || shows_dollars(info, &info.goals)
     }
 }
