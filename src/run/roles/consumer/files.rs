@@ -124,14 +124,14 @@ impl<Batch: Delivery> Files<Batch> {
         Ok(())
     }
 
-    pub(super) fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
+    pub(super) fn write_row(&mut self, row: &PercentileRow) -> io::Result<()> {
         if let Some(rows) = &mut self.rows {
             rows.write_row(row)?;
         }
         Ok(())
     }
 
-    pub(super) fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()> {
+    pub(super) fn write_message(&mut self, due_us: i64, received_us: i64) -> io::Result<()> {
         match (&mut self.raw, &mut self.journal_us) {
             (Some(_), Some(measured_us)) => measured_us.push(received_us),
             (Some(raw), None) => writeln!(raw, "{due_us},{received_us}")?,
@@ -151,8 +151,8 @@ impl<Batch: Delivery> Files<Batch> {
         Ok(())
     }
 
-    /// Called when an interval of the timeline has ended. `sample` excludes the warm-up.
-    pub(super) fn interval(
+    /// Writes an interval of the timeline that has ended. `sample` excludes the warm-up.
+    pub(super) fn write_interval(
         &mut self,
         start_us: i64,
         length_us: i64,

@@ -336,7 +336,7 @@ impl<'a> Tally<'a> {
                 run_due_us = due_us;
             }
             if let Some(due_us) = due_us {
-                outputs.message(due_us, received_us)?;
+                outputs.write_message(due_us, received_us)?;
             }
             index += 1;
         }
@@ -385,7 +385,7 @@ impl<'a> Tally<'a> {
     fn write_row(&mut self, outputs: &mut Files<impl Delivery>) -> io::Result<()> {
         let seconds = (monotonic_ns() - self.started_ns) as f64 / 1e9;
         if let Some(row) = self.meter.row(seconds) {
-            outputs.row(&row)?;
+            outputs.write_row(&row)?;
         }
         Ok(())
     }
@@ -441,7 +441,7 @@ impl<'a> Tally<'a> {
             interval,
             mean_messages: std::mem::take(&mut self.interval_mean_messages),
         })));
-        outputs.interval(start_us, self.interval_us, &sample)
+        outputs.write_interval(start_us, self.interval_us, &sample)
     }
 
     /// Writes a final row of percentiles, unless no message has arrived since the previous row.
