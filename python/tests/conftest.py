@@ -35,10 +35,13 @@ STALL = rule("action = 'stall'", FIRST_COMMIT)
 DENY = rule("action = 'status'\nstatus = 403", FIRST_COMMIT)
 
 
+def python_blocks(page: str) -> list[str]:
+    return re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+
+
 def snippets(page: str, *, of_servers: bool = False) -> list[str]:
     """The Python code of a page that uses the package. A server's code begins with its command, in a comment."""
-    found = re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
-    found = [code for code in found if "import s3mq" in code or of_servers]
+    found = [code for code in python_blocks(page) if "import s3mq" in code or of_servers]
     return [code for code in found if code.startswith(("# uvicorn", "# gunicorn", "# celery")) == of_servers]
 
 

@@ -1,13 +1,12 @@
 """The code of the manual, the example service, and the command in the wheel."""
 
 import json
-import re
 import signal
 import sys
 from functools import partial
 
 import pytest
-from conftest import COMMAND, ROOT, Run, end, line, receive, send, snippets
+from conftest import COMMAND, ROOT, Run, end, line, python_blocks, receive, send, snippets
 
 import s3mq
 from s3mq.testing import Store
@@ -59,7 +58,7 @@ def test_the_recipe_for_dead_letters_handles_those_of_one_subscription(queue: s3
                     message.bury("bad")
                 else:
                     message.ack()
-    [recipe] = re.findall(r"^```python\n(.*?)^```", (ROOT / "docs/messages.md").read_text(), re.MULTILINE | re.DOTALL)
+    [recipe] = python_blocks("docs/messages.md")
     handled = []
 
     def handle(message):
