@@ -32,6 +32,7 @@ all_steps() {
   step fit             # a fitted commit interval is confirmed, holds and is nearly the cheapest
   step compare         # `compare` finds the differences that there are, and no others
   step code-cost       # a message takes no more instructions or allocations than are stored
+  step calibrations    # the bench measures known delays, and Kafka as its own tools do
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
   step programs        # the example programs of a report get the figures of its bench
@@ -174,6 +175,12 @@ step_code-cost() {
   scripts/setup/packages.sh valgrind
   build_release -p s3mq -p s3mq-calls
   python3 -m benches.figures --binary "$s3mq" code-cost copies --dry
+}
+
+step_calibrations() {
+  build_with_kafka
+  use_python
+  python -m benches.figures --binary "$s3mq" calibration kafka kafka-bytes fleet java-client capacity-kafka
 }
 
 step_python() {
