@@ -330,8 +330,8 @@ impl Queue {
         Ok(names.iter().map(ToString::to_string).collect())
     }
 
-    /// The state of a subscription, as its consumers last saved it. This call caches nothing. For
-    /// repeated calls, use [`QueueSubscription::statistics`].
+    /// The state of a subscription, as its consumers last saved it. This call caches nothing, and
+    /// takes dozens of GETs. For repeated calls, use [`QueueSubscription::statistics`].
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {

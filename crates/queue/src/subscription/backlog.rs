@@ -42,6 +42,9 @@ const PART_BYTES: usize = 16 << 20;
 /// If a cursor has advanced by more versions than this since the last count, a recount is quicker
 /// than subtracting the messages of the versions that it has passed.
 const RECOUNT_THRESHOLD: u64 = 20_000;
+/// Consumers stop at a gap in the log, so the backlog behind it must show. Looking past a gap takes
+/// 33 GETs, so only one of this many counts does it, beginning with the first.
+const COUNTS_PER_LOOK_AHEAD: u64 = 20;
 
 #[derive(Debug, Default)]
 pub(super) struct BacklogCount {
@@ -72,6 +75,8 @@ pub(super) struct BacklogCounter {
     layout: Arc<OnceCell<Layout>>,
     /// Whether versions that remove rows were left out.
     skips_change_commits: bool,
+    /// How often the backlog was counted.
+    counts: u64,
 }
 
 #[derive(Debug)]
@@ -128,6 +133,7 @@ impl BacklogCounter {
         let Some(versions) = self.versions_from(lake, mark.version).await? else {
             return Ok(BacklogCount::default());
         };
+        self.counts += 1;
         let Range { start: first, end } = versions;
         let mut counted = BacklogCount {
             next_version: end,
@@ -259,11 +265,12 @@ impl BacklogCounter {
             return Ok(None);
         };
 
-        // Consumers stop at a gap, so the backlog behind it must show. Looking past a gap takes
-        // dozens of GETs, which a later count saves by going on from the last one's end.
-        let latest = match self.unread_versions.end.checked_sub(1) {
-            Some(last_counted) => latest_version(lake, existing.max(last_counted)).await?,
-            None => latest_version_past_gap(lake, existing).await?,
+        let last_counted = self.unread_versions.end.saturating_sub(1);
+        let known = existing.max(last_counted);
+        let latest = if self.counts.is_multiple_of(COUNTS_PER_LOOK_AHEAD) {
+            latest_version_past_gap(lake, known).await?
+        } else {
+            latest_version(lake, known).await?
         };
         Ok(Some(existing.max(start)..latest + 1))
     }

@@ -41,6 +41,24 @@ async fn the_messages_behind_a_gap_in_the_log_count_as_backlog() {
 }
 
 #[s3mq_testkit::test]
+async fn a_running_monitor_gets_past_a_new_gap() {
+    let store = TestStore::embedded().await;
+    let queue = new_queue(&store, "gap");
+    fill(&queue, 2, 200).await;
+    open(&billing(&queue)).await.close().await.unwrap();
+    let mut monitor = queue.monitor("billing").unwrap();
+    let before = monitor.backlog().await.unwrap();
+
+    fill(&queue, 4, 200).await;
+    store.delete(&entry(&queue, 3)).await;
+    for _ in 0..20 {
+        monitor.backlog().await.unwrap();
+    }
+
+    assert_eq!(monitor.backlog().await.unwrap(), before + 3);
+}
+
+#[s3mq_testkit::test]
 #[ignore = "slow"]
 async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     let store = TestStore::embedded().await;
