@@ -332,7 +332,7 @@ fn group_delay(round_trips: f64) -> f64 {
 }
 
 /// The time of a message's four requests. If they weren't measured, as with injected faults, the
-/// quickest message shows it.
+/// quickest message gives a low estimate.
 fn round_trips_seconds(run: &Run) -> f64 {
     let latency = run.measured.consumer.latency.as_ref();
     let quickest_us = latency.map_or(0, |latency| latency.min_us);
