@@ -178,6 +178,7 @@ step_code-cost() {
 }
 
 step_calibrations() {
+  scripts/setup/packages.sh iproute2
   build_with_kafka
   use_python
   python -m benches.figures --binary "$s3mq" calibration kafka kafka-bytes fleet java-client capacity-kafka
