@@ -240,15 +240,15 @@ fn producers_that_race_for_versions_get_no_interval_that_slows_them_further() {
 }
 
 #[test]
-fn a_correction_does_not_make_producers_race_for_versions() {
-    let slower = "action = 'delay'\nmethod = 'PUT'\nkey = '*.parquet'\nafter = 250\ndelay_ms = 90";
-    let command = fit("--slo p75<640ms --producers 4 --group-commit=false");
+fn a_fit_allows_for_races_although_faults_leave_the_round_trips_unmeasured() {
+    let slight_delay = "action = 'delay'\nmethod = 'PUT'\nkey = '*.parquet'\ndelay_ms = 1";
+    let command = fit("--slo p75<300ms --duration 20s --producers 4 --group-commit=false");
 
-    let bench = with_rule(command, slower).run();
+    let bench = with_rule(command, slight_delay).run();
 
-    // A shorter interval would only raise the median latency and the bill.
-    let fitted_ms = interval_ms(&bench.result(20));
-    assert!(fitted_ms > 500, "{fitted_ms}");
+    let result = bench.exits(4).result(20);
+    assert_eq!(result["run"]["fit"], "shortest");
+    assert!(interval_ms(&result) > 300, "{}", interval_ms(&result));
 }
 
 #[test]

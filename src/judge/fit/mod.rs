@@ -382,6 +382,7 @@ fn store_seconds(run: &Run, share: f64, latency: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::with_p99;
     use crate::spec::tests::info_of;
 
     /// On modelled S3, three producers of the library race at 550 ms, and don't at 700 ms.
@@ -395,5 +396,22 @@ mod tests {
         let fit = fitter.with_best_commits(0.3, round_trips, false);
 
         assert!((600..=700).contains(&fit.interval_ms), "{fit:?}");
+    }
+
+    #[test]
+    fn a_correction_does_not_make_producers_race() {
+        let mut step = with_p99(900, 950, Some(1_010));
+        step.round_trips_us = Some(133_000);
+        let corrected_ms = |producers: u16| {
+            let options = "--commit-interval 540ms --group-commit=false";
+            let mut info = info_of(&format!("{options} --producers {producers}"));
+            info.goals.objective = vec!["p99<1s".to_owned()];
+            let fitter = Fitter::new(&info, &["6000".parse().unwrap()]).unwrap();
+            let run = Run::just_measured(&info, step.clone());
+            fitter.corrected(&run).unwrap().interval_ms
+        };
+
+        assert!(corrected_ms(1) < 515);
+        assert_eq!(corrected_ms(4), 530);
     }
 }
