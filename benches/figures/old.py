@@ -2,7 +2,6 @@
 
 import os
 import time
-import uuid
 from statistics import median
 
 from .aged import YOUNG_VERSIONS, Log, execute
@@ -30,7 +29,7 @@ def jobs(run: Run, name: str, runs: int) -> Json:
     """The median seconds of the jobs that delete nothing. Each restart and each round finds two new messages."""
     commands = {
         "send": "send",
-        "restart": f"receive --subscription s{uuid.uuid4().hex} --start latest",
+        "restart": "receive --subscription billing --start latest",
         "round": "maintain --retention 7d",
     }
     run.s3mq(f"{commands['restart']} --lake-path {name}")
@@ -40,6 +39,8 @@ def jobs(run: Run, name: str, runs: int) -> Json:
         execute(run, f"send --lake-path {name}")
         for job, command in commands.items():
             seconds[job].append(execute(run, f"{command} --lake-path {name}"))
+    # A subscription that stays behind would keep a later round from cleaning the log.
+    run.s3mq(f"subscription delete --subscription billing --lake-path {name}")
     return {job: median(times) for job, times in seconds.items()}
 
 
