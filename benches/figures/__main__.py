@@ -47,7 +47,7 @@ from . import (
     short,
     sweep,
 )
-from .markdown import for_page
+from .markdown import for_page, release
 from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
 
 RESULTS = ROOT / "benches" / "results"
@@ -199,6 +199,19 @@ def rewritten(page: str) -> str:
     return BLOCK.sub(block, text)
 
 
+def current_releases() -> list[str]:
+    """The newest release in the changelog, and the one before it."""
+    releases = re.findall(r"^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    return [f"s3mq {number}" for number in releases[:2]]
+
+
+def check_stored(name: str) -> None:
+    document, advice = stored(name), f"run `just figures {name}`"
+    check(document, f"{name} has no stored figures: {advice}")
+    is_recent = release(document) in current_releases()
+    check(is_recent, f"the figures of {name} are of {release(document)}, before the previous release: {advice}")
+
+
 def pages(names: list[str]) -> list[str]:
     """The pages that show something of these parts."""
     showing = [part for name, part in PARTS.items() if name in names]
@@ -271,7 +284,7 @@ def parse() -> argparse.Namespace:
     add("--dry", action="store_true", help="print the figures, and change no file")
     add("--smoke", "--small", action="store_true", help="the same with very short runs, to see that the parts work")
     add("--stored", action="store_true", help="measure nothing: write the pages from benches/results")
-    add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
+    add("--check", action="store_true", help="measure nothing: fail if a page or its figures are outdated")
     add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
     add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
         help="for copies, floor, heavy and short: another s3mq that takes turns with the first; changes no file")  # fmt: skip
@@ -302,7 +315,8 @@ def main() -> None:
         if options.stored:
             write(options.parts)
         for name in options.parts:
-            check(stored(name) or not pages([name]), f"{name} has no stored figures: run `just figures {name}`")
+            if pages([name]):
+                check_stored(name)
         for page in pages(options.parts):
             is_current = (ROOT / page).read_text() == rewritten(page)
             check(is_current, f"{page} differs from the stored figures: run `just figures --stored`")
