@@ -206,7 +206,8 @@ def current_releases() -> list[str]:
 
 
 def check_stored(name: str) -> None:
-    document, advice = stored(name), f"run `just figures {name}`"
+    document = stored(name)
+    advice = f"run `just figures {name}`"
     check(document, f"{name} has no stored figures: {advice}")
     is_recent = release(document) in current_releases()
     check(is_recent, f"the figures of {name} are of {release(document)}, before the previous release: {advice}")

@@ -42,8 +42,8 @@ const PART_BYTES: usize = 16 << 20;
 /// If a cursor has advanced by more versions than this since the last count, a recount is quicker
 /// than subtracting the messages of the versions that it has passed.
 const RECOUNT_THRESHOLD: u64 = 20_000;
-/// Consumers stop at a gap in the log, so the backlog behind it must show. Looking past a gap takes
-/// 33 GETs, so only one of this many counts does it, beginning with the first.
+/// The first count looks past a gap in the log, and after that only one count in this many does.
+/// The messages behind a gap belong to the backlog, but looking for them takes 33 GETs.
 const COUNTS_PER_LOOK_AHEAD: u64 = 20;
 
 #[derive(Debug, Default)]
