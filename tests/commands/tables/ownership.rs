@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::snapshot_of_every_store;
-use crate::support::common::streams::{PLAIN_PROTOCOL, add, producer, put, send, table};
+use crate::support::common::streams::{
+    PLAIN_PROTOCOL, add, producer, put, put_marker, send, table,
+};
 use crate::support::common::{TestStore, fresh_path};
 use crate::support::harness::S3mq;
 use crate::support::tables::{objects, put_all, s3mq_on};
@@ -167,7 +169,7 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
     send(&place, 0, 3).await;
     // A deletion writes its marker first and removes it last, so the deletion may have stopped at
     // any key.
-    place.mark_directory().await.unwrap();
+    put_marker(store, &place).await;
     let keys: Vec<_> = objects(store, &prefix)
         .await
         .into_keys()
@@ -191,7 +193,7 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
 async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
     let prefix = fresh_path("marker");
     let place = lake(store, &prefix);
-    place.mark_directory().await.unwrap();
+    put_marker(store, &place).await;
     foreign_table(store, &prefix).await;
     let checkpoint = format!("checkpoint --at-version 1 --append-to-existing --lake-path {prefix}");
     run(s3mq_on(store, &checkpoint), 0);

@@ -75,6 +75,12 @@ pub async fn put_bytes(store: &TestStore, key: &Path, body: impl Into<PutPayload
     store.store.objects().put(key, body.into()).await.unwrap();
 }
 
+/// Writes the marker with which s3mq claims a directory, as a run does before it has a table.
+pub async fn put_marker(store: &TestStore, table: &Queue) {
+    let marker = r#"{"createdBy":"s3mq/0.3.0","deleting":false}"#;
+    put(store, &key_in(table, "_s3mq/marker.json"), marker).await;
+}
+
 /// The keys of the table's Parquet files, including its checkpoints.
 pub async fn data_files(store: &TestStore, table: &Queue) -> Vec<Path> {
     let mut keys = store.keys_below(&Path::from(prefix(table))).await;

@@ -74,7 +74,7 @@ async fn a_table_is_preloaded_maintained_and_deleted() {
 async fn objects_of_others_are_refused_and_left() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "foreign");
-    lake.mark_directory().await.unwrap();
+    put_marker(store, &lake).await;
     lake.refuse_foreign(&[]).await.unwrap();
     put(store, &key_in(&lake, "notes.txt"), "notes").await;
     let refused = lake.refuse_foreign(&[]).await.unwrap_err();

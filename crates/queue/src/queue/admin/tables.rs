@@ -16,7 +16,7 @@ use crate::table::access::is_created_by_s3mq;
 use crate::table::checkpoint::{self, CheckpointOptions};
 use crate::table::open::open_if_there;
 use crate::table::summary::{QueueSummary, summarize};
-use crate::table::{bench_lock, clean, marker, nesting, ownership};
+use crate::table::{bench_lock, clean, nesting, ownership};
 
 #[doc(hidden)]
 impl Queue {
@@ -142,12 +142,6 @@ impl Queue {
     /// Deletes s3mq's objects at this path, which must not be in use. Returns any other objects.
     pub async fn empty_directory(&self) -> Result<Option<Foreign>, Error> {
         Ok(clean::empty_directory(&self.lake).await?)
-    }
-
-    /// Marks the directory as made by s3mq. A directory without a table needs this before anything
-    /// else is written there.
-    pub async fn mark_directory(&self) -> Result<(), Error> {
-        Ok(marker::mark_directory(&self.lake).await?)
     }
 
     /// Like [`Self::delete`] for several queues, which wait for their writers together.
