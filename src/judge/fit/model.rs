@@ -11,14 +11,20 @@ use crate::spec::info::{Fitted, PricedFit, RunInfo, StoreModel};
 const ROUNDS: usize = 4;
 /// Below this percentile, slow requests hardly move the latency.
 const TAIL_SHARE: f64 = 0.9;
+/// A message's data file and its log entry are each written once and read once.
+const MESSAGE_REQUESTS: [&str; 4] = ["put", "put-conditional", "get", "get"];
 
 impl Fitter {
     /// The settings that would fit on a store `model`; `None` for a run on Kafka.
     pub(crate) fn on_model(&self, model: &StoreModel, info: &RunInfo) -> Option<Fit> {
         let deployment = Deployment::of_run(info)?;
         let operation = |name| Operation::of(model, name);
-        let round_trips = requests_seconds(model, Operation::typical_seconds);
-        let slow_round_trips = requests_seconds(model, Operation::slow_seconds);
+        let mut round_trips = 0.0;
+        let mut slow_round_trips = 0.0;
+        for name in MESSAGE_REQUESTS {
+            round_trips += operation(name).typical_seconds();
+            slow_round_trips += operation(name).slow_seconds();
+        }
 
         let mut alone = self.first_guess().seconds();
         for _ in 0..ROUNDS {
@@ -49,13 +55,6 @@ impl Fitter {
             meets_objective: fit.fitted == Fitted::Longest,
         })
     }
-}
-
-/// The time of a message's four requests, if each takes `seconds_of` its operation.
-fn requests_seconds<'a>(model: &'a StoreModel, seconds_of: fn(Operation<'a>) -> f64) -> f64 {
-    let names = ["put", "put-conditional", "get", "get"];
-    let operations = names.map(|name| Operation::of(model, name));
-    operations.map(seconds_of).iter().sum()
 }
 
 /// The figures of one operation of a model. An operation that the model lacks takes no time.
