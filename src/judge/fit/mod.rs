@@ -27,7 +27,7 @@ const TRIAL_FACTOR: f64 = 1.08;
 /// up to this factor times the store's median part, plus `STALL_SHARE` of the limit.
 const TAIL_FACTOR: f64 = 1.5;
 const STALL_SHARE: f64 = 0.05;
-/// A run shows that the store keeps up with intervals down to this share of its own.
+/// A trial shows that the store keeps up with intervals down to this share of its own.
 const PROVEN_SHARE: f64 = 0.8;
 /// A correction shortens the interval at least to this share, or the next run would miss as well.
 const LEAST_CORRECTION: f64 = 0.95;
@@ -191,7 +191,7 @@ impl Fitter {
         if run.outcome() != Outcome::Sustained || !may_miss || is_at_its_best {
             return None;
         }
-        // The run may have missed because its producers race, so it proves no shorter interval.
+        // Unlike a trial, this run proves no shorter interval: races may be why it has missed.
         let shortest = self.shortest_seconds(round_trips_seconds(run), run.has_group_commit());
         let seconds = self.corrected_seconds(run);
         let mut fit = at_least(shortest, seconds, self.group_commit_of(run));
@@ -234,13 +234,13 @@ impl Fitter {
         seconds
     }
 
-    /// This interval with the commits of the `run`, unless its store can't commit so often.
-    fn fit(&self, run: &Run, seconds: f64) -> Fit {
+    /// This interval with the commits of the `trial`, unless its store can't commit so often.
+    fn fit(&self, trial: &Run, seconds: f64) -> Fit {
         let mut shortest = MIN_SECONDS;
-        if seconds < PROVEN_SHARE * interval_seconds(run) {
-            shortest = self.shortest_seconds(round_trips_seconds(run), run.has_group_commit());
+        if seconds < PROVEN_SHARE * interval_seconds(trial) {
+            shortest = self.shortest_seconds(round_trips_seconds(trial), trial.has_group_commit());
         }
-        at_least(shortest, seconds, self.group_commit_of(run))
+        at_least(shortest, seconds, self.group_commit_of(trial))
     }
 
     /// Whether a run had group commit; `None` if the choice isn't ours.
@@ -400,8 +400,9 @@ mod tests {
 
     #[test]
     fn a_correction_does_not_make_producers_race() {
+        let round_trips_ms = 133;
         let mut step = with_p99(900, 950, Some(1_010));
-        step.round_trips_us = Some(133_000);
+        step.round_trips_us = Some(round_trips_ms * 1_000);
         let corrected_ms = |producers: u16| {
             let options = "--commit-interval 540ms --group-commit=false";
             let mut info = info_of(&format!("{options} --producers {producers}"));
@@ -411,7 +412,9 @@ mod tests {
             fitter.corrected(&run).unwrap().interval_ms
         };
 
-        assert!(corrected_ms(1) < 515);
-        assert_eq!(corrected_ms(4), 530);
+        // Four producers race unless each has the time of its round trips. One has nobody to race.
+        let without_races_ms = rounded_ms(4.0 * round_trips_ms as f64 / 1e3);
+        assert_eq!(corrected_ms(4), without_races_ms);
+        assert!(corrected_ms(1) < without_races_ms);
     }
 }
