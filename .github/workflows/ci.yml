@@ -20,7 +20,7 @@ jobs:
           - name: tests
             steps: build test test-system benchmark
           - name: simulations
-            steps: test-simulated histories
+            steps: test-simulated
           - name: slow-tests
             steps: programs test-ignored
           - name: smoke
