@@ -230,11 +230,11 @@ def machine() -> str:
 
 
 def build(names: list[str]) -> Path:
-    cargo = ["cargo", "build", "--release"]
-    has_kafka = any(KAFKA in PARTS[name].servers for name in names)
-    output(*cargo, *(["--features=kafka"] if has_kafka else []))
-    if "code-cost" in names:
-        output(*cargo, "--package=s3mq", "--package=s3mq-calls")
+    """Builds s3mq, and beside it the s3mq-calls that code-cost runs."""
+    command = ["cargo", "build", "--release"]
+    if any(KAFKA in PARTS[name].servers for name in names):
+        command.append("--features=kafka")
+    output(*command)
     return Path(target_directory(), "release", "s3mq")
 
 
