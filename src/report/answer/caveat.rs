@@ -104,8 +104,8 @@ impl Caveat {
                 grouped(fit.interval_ms)
             ),
             Self::ShorterOnPricedStore { store, .. } => &format!(
-                "{store} would probably miss the objective at any commit interval, even at that of \
-                 the higher bill"
+                "{store} would probably miss the objective at any commit interval, so the higher \
+                 bill is for the interval that comes closest"
             ),
             Self::ShortRun(_) => "the run is too short",
             Self::UnevenCost(_) => "the run is too uneven to be sure of the cost (~)",
