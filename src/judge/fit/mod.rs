@@ -412,9 +412,10 @@ mod tests {
             fitter.corrected(&run).unwrap().interval_ms
         };
 
-        // Four producers race unless each has the time of its round trips. One has nobody to race.
+        // Four producers race unless each has the time of its round trips.
         let without_races_ms = rounded_ms(4.0 * round_trips_ms as f64 / 1e3);
         assert_eq!(corrected_ms(4), without_races_ms);
-        assert!(corrected_ms(1) < without_races_ms);
+        // A single producer has nobody to race, so it gets the usual correction.
+        assert!(corrected_ms(1) <= rounded_ms(LEAST_CORRECTION * 0.54));
     }
 }
