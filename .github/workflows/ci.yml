@@ -21,7 +21,7 @@ jobs:
             steps: build test test-system benchmark
           - name: simulations
             steps: test-simulated
-          - name: slow-tests
+          - name: ignored-tests
             steps: programs test-ignored
           - name: smoke
             steps: programs smoke manual skewed-clocks chaos
