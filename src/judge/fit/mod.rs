@@ -415,7 +415,7 @@ mod tests {
         // Four producers race unless each has the time of its round trips.
         let without_races_ms = rounded_ms(4.0 * round_trips_ms as f64 / 1e3);
         assert_eq!(corrected_ms(4), without_races_ms);
-        // A single producer has nobody to race, so it gets the usual correction.
-        assert!(corrected_ms(1) <= rounded_ms(LEAST_CORRECTION * 0.54));
+        // A single producer has nobody to race, so its interval falls by at least 5 %.
+        assert!(corrected_ms(1) <= 540 * 95 / 100);
     }
 }
