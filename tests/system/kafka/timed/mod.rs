@@ -1,4 +1,4 @@
-//! The tests that need an idle machine. CI runs Kafka's other tests beside other work.
+//! The tests that need an idle machine.
 //!
 //! Tests run in the order of their names, so the broker's JVM is warm before a latency is checked.
 

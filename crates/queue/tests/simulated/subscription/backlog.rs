@@ -51,7 +51,7 @@ async fn a_running_monitor_gets_past_a_new_gap() {
 
     fill(&queue, 4, 200).await;
     store.delete(&entry(&queue, 3)).await;
-    // `stats --metrics-listen` counts every 15 s, so these counts take it five minutes.
+    // `stats --metrics-listen` counts the backlog 20 times in five minutes.
     for _ in 0..20 {
         monitor.backlog().await.unwrap();
     }
