@@ -7,7 +7,7 @@
 # from which an upgrade is tried; without it, the last release is built.
 set -euo pipefail
 
-LAST_RELEASE=aa9af0a1
+LAST_RELEASE=8fa37ef5
 STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 
 all_steps() {

@@ -143,6 +143,21 @@ fn released_results_are_reported_compared_and_merged() {
 }
 
 #[test]
+fn results_of_a_tuning_of_several_tables_and_with_a_baseline_are_reported_and_compared() {
+    let mut texts = Vec::new();
+    for name in ["tuning", "tables", "baseline"] {
+        let directory = released("8fa37ef5", name);
+        let report = s3mq("report --markdown").arg(&directory).run();
+        texts.push(report.exits(0).stdout.clone());
+
+        let comparison = s3mq("compare").arg(&directory).arg(&directory).run();
+        comparison.exits(0);
+        comparison.check(comparison.stdout.contains("p50"), name);
+    }
+    snapshot!(texts);
+}
+
+#[test]
 fn the_reference_results_are_reported() {
     s3mq("report")
         .arg(concat!(

@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::harness::{S3mq, files_below, s3mq};
 
-pub(crate) const RELEASES: [&str; 12] = [
+pub(crate) const RELEASES: [&str; 13] = [
     "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05", "dba122c7", "32eef515",
-    "c52a1b1b", "e4d9ef5f", "64fdaa76", "aa9af0a1",
+    "c52a1b1b", "e4d9ef5f", "64fdaa76", "aa9af0a1", "8fa37ef5",
 ];
 
 pub(crate) fn released(release: &str, name: &str) -> PathBuf {

@@ -338,7 +338,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
 fn the_results_of_each_release_have_a_short_answer() {
     let releases = [
         "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05", "dba122c7", "32eef515",
-        "c52a1b1b", "e4d9ef5f", "64fdaa76", "aa9af0a1",
+        "c52a1b1b", "e4d9ef5f", "64fdaa76", "aa9af0a1", "8fa37ef5",
     ]
     .map(|name| format!("tests/released/{name}/results"));
     let releases = releases.each_ref().map(String::as_str);
