@@ -1,6 +1,7 @@
 //! Shows results to people and to other programs: as tables, summaries, Markdown and an HTML page.
 
 pub(crate) mod answer;
+mod calls;
 mod cells;
 mod colour;
 mod cost_table;

@@ -1,7 +1,6 @@
 //! Words the choice among clients and Kafka: which to take, and which of them meet the objective.
 
 use super::Body;
-use super::example_programs::ExamplePrograms;
 use super::explain::Focus;
 use super::money::rows::bill_remark;
 use super::money::{CostFinding, obstacle_clause};
@@ -56,10 +55,6 @@ impl Body {
                 findings.conditions.add(note);
             }
         }
-
-        let picks = choice.picks().into_iter();
-        let mut runs = picks.filter_map(|index| words.run(index));
-        body.example_programs = runs.find_map(ExamplePrograms::of_run);
         Some(body)
     }
 }

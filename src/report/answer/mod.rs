@@ -12,7 +12,6 @@ mod capacity;
 mod caveat;
 mod choice;
 mod client_limits;
-pub(super) mod example_programs;
 mod explain;
 mod figures;
 mod finding_list;
@@ -51,7 +50,6 @@ use money::other_store_clause;
 use wording::{mark, sentence};
 
 pub(crate) use aging::aging_clause;
-pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use figures::KeyFigure;
 pub(crate) use marks::{interval_in_words, marked_latency};
 pub(crate) use money::basis::cost_basis;
@@ -81,8 +79,6 @@ pub(crate) struct Answer {
     /// The rate that the verdict is about.
     pub(crate) rate: Rate,
     pub(crate) figures: Vec<KeyFigure>,
-    /// The options that give these figures in production; `None` unless a store met the objective.
-    pub(crate) example_programs: Option<ExamplePrograms>,
     /// What was measured and for how long, in a sentence.
     pub(crate) measured: String,
 }
@@ -100,7 +96,6 @@ struct Body {
     comparison: Option<String>,
     findings: Findings,
     figures: Vec<KeyFigure>,
-    example_programs: Option<ExamplePrograms>,
     measured: String,
 }
 
@@ -131,7 +126,6 @@ impl ResultSet {
         if !conclusion.lost_runs.is_empty() {
             // The headline is about a run that the table doesn't have.
             table.show_rate(lead.rate);
-            body.example_programs = None;
         }
         let headline = Headline::new(conclusion, &body);
         let statements = &mut body.findings.statements;
@@ -147,7 +141,6 @@ impl ResultSet {
             findings: body.findings,
             rate: lead.rate,
             figures: body.figures,
-            example_programs: body.example_programs,
             measured: body.measured,
         })
     }

@@ -5,7 +5,6 @@ use super::findings::Findings;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
-use crate::report::answer::example_programs::ExamplePrograms;
 
 impl Body {
     /// The figures and findings of the rate that `focus` shows.
@@ -28,7 +27,6 @@ impl Body {
             findings,
             verdict,
             figures: KeyFigure::of_rate(run),
-            example_programs: ExamplePrograms::of_run(run),
             measured: place_and_duration(&[run]),
             ..Self::default()
         }

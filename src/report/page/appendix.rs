@@ -7,7 +7,8 @@ use super::chart::Chart;
 use super::prose::{list, plain, prose};
 use super::{stages, tables, timelines};
 use crate::judge::{Kind, ResultSet};
-use crate::report::answer::{Answer, ExamplePrograms};
+use crate::report::answer::Answer;
+use crate::report::calls::ExamplePrograms;
 use crate::report::cost_table::NO_NAT;
 use crate::report::findings::{details, settings_lines};
 
@@ -26,7 +27,7 @@ pub(super) fn appendix(
             (folded("Percentiles", &chart.draw(caption)))
         }
         (folded("Each run over time", &timelines::each_run(&results.sweeps, caption)))
-        @if let Some(examples) = &answer.example_programs {
+        @if let Some(examples) = &ExamplePrograms::of_results(results) {
             (folded("Use these settings in a program", &programs(examples)))
         }
         (folded("Settings, machine and method", &settings_and_method(results)))

@@ -345,7 +345,6 @@ fn a_command_is_code_and_has_no_backticks() {
 
     // The comments of a program may have backticks.
     let mut answer = results.answer().unwrap();
-    answer.example_programs = None;
 
     let html = page(&results, &answer).unwrap();
 

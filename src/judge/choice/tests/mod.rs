@@ -204,8 +204,6 @@ fn a_dearer_library_loses_to_our_cheapest_interval_although_it_is_faster() {
     bench.flags.clear();
 
     assert_opens_with(&bench, "✓ Take s3mq on S3 (800 ms): $50 a month.");
-    let programs = bench.answer().example_programs.unwrap().programs;
-    assert!(programs[0].1.contains("800ms"), "{programs:?}");
 }
 
 #[test]

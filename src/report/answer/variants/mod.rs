@@ -10,7 +10,6 @@ use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
 use crate::judge::contest::Contest;
 use crate::judge::sweep::Sweep;
-use crate::report::answer::example_programs::ExamplePrograms;
 
 /// With more variants, only the chosen one has key figures. The tables have all variants.
 const MAX_VARIANTS_WITH_FIGURES: usize = 2;
@@ -25,13 +24,6 @@ impl Body {
         } else {
             body.verdict = objective_clause(contests, sweeps);
             body.facts.push(sustained_clause(sweeps));
-            // One program can't stand for several workloads.
-            if contests
-                .iter()
-                .all(|contest| contest.workload == contests[0].workload)
-            {
-                body.example_programs = ExamplePrograms::of_run(chosen.shown);
-            }
         }
         // The short answer has room for one difference.
         let mut differences = difference_clauses(sweeps, chosen.shown.rate()).into_iter();

@@ -33,8 +33,13 @@ pub(crate) struct ExamplePrograms {
 }
 
 impl ExamplePrograms {
+    pub(super) fn of_results(results: &crate::judge::ResultSet) -> Option<Self> {
+        let mut runs = results.sweeps.iter().flat_map(|sweep| sweep.runs());
+        runs.find_map(Self::of_run)
+    }
+
     /// The programs for a run; `None` for Kafka, or if the run misses the objective.
-    pub(super) fn of_run(run: &Run) -> Option<Self> {
+    fn of_run(run: &Run) -> Option<Self> {
         let table = run.info.spec.table()?;
         run.assessment.passes().then(|| Self::new(&run.info, table))
     }
