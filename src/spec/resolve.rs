@@ -7,7 +7,7 @@ use super::{GroupCommit, RunSpec};
 use crate::base::units::Seconds;
 use crate::spec::options::{CommitInterval, FlagConflict, MAX_PROCESSES};
 
-/// The settings that `capacity` and `tune` change from run to run. `None` asks for the default,
+/// The settings that `capacity` and a fit change from run to run. `None` asks for the default,
 /// which depends on the other settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GivenTiming {

@@ -8,7 +8,6 @@ use crate::base::units::{Rate, Seconds};
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::console::terminal::{print_json, print_verbatim};
 use crate::judge::Found;
-use crate::results::record::CommandKind;
 use crate::run::bench::capacity::Capacity;
 use crate::spec::TransportKind;
 use crate::spec::assertion::Assertion;
@@ -60,7 +59,7 @@ impl Args {
     pub(super) fn resolve(self, given: &GivenOptions) -> Result<Search, Failure> {
         if self.setup.run.length.is_auto() {
             return Err(Failure::usage(
-                "--duration auto is for bench and tune; give a time, and check the capacity with a \
+                "--duration auto is for a bench; give a time, and check the capacity with a \
              bench afterwards",
             ));
         }
@@ -98,9 +97,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
         names_transport: setup.args().transport.has_kafka(),
     };
     let announce = |transport, found| printer.print(transport, found);
-    let mut session = setup
-        .start(Purpose::Search(CommandKind::Capacity), given)
-        .await?;
+    let mut session = setup.start(Purpose::Capacity, given).await?;
     session.console.announce(
         session.variants.len() as f64 * max_seconds.as_f64(),
         " (--max-seconds)",

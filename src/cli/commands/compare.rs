@@ -64,15 +64,15 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     ];
     Limit::require_enough_runs(&args.fail_on, run_counts).map_err(Failure::usage_from)?;
     if !args.force {
-        refuse_differences(&before.differences_from(&after)).map_err(Failure::usage)?;
+        refuse_differences(&before.differences_from(&after))?;
     }
 
-    let render = if args.markdown {
-        render_markdown
-    } else {
-        findings::render_comparison
-    };
-    let comparison = compare(&before, &after, &args.fail_on, render)?;
+    let comparison =
+        Comparison::new(&before, &after, &args.fail_on).map_err(Failure::usage_from)?;
+    if let Some(warning) = after.deletion_warning().or(before.deletion_warning()) {
+        eprint_warning(&warning);
+    }
+    print_comparison(&comparison, &args);
     let Some(message) = fail_on_message(&comparison.failures) else {
         return Ok(Exit::Ok);
     };
@@ -84,12 +84,22 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     Err(Failure { exit, message })
 }
 
-fn render_markdown(comparison: &Comparison) -> Styled {
-    Styled::plain(&markdown::render_comparison(comparison))
+fn print_comparison(comparison: &Comparison, args: &Args) {
+    let mut text = if args.markdown {
+        Styled::plain(&markdown::render_comparison(comparison))
+    } else {
+        findings::render_comparison(comparison)
+    };
+    text.trim_end();
+    print_styled(&text);
+    // The first failure goes into the command's error.
+    for failure in comparison.failures.iter().skip(1) {
+        eprint_wrapped(failure);
+    }
 }
 
 /// Refuses runs that were made differently: the settings could be the cause of any difference.
-pub(super) fn refuse_differences(differences: &[String]) -> Result<(), String> {
+fn refuse_differences(differences: &[String]) -> Result<(), Failure> {
     const MAX_SHOWN: usize = 6;
     if differences.is_empty() {
         return Ok(());
@@ -100,28 +110,7 @@ pub(super) fn refuse_differences(differences: &[String]) -> Result<(), String> {
     if differences.len() > shown {
         list += "; and more";
     }
-    Err(format!(
+    Err(Failure::usage(format!(
         "these runs are made differently (`s3mq compare --force` compares them anyway): {list}"
-    ))
-}
-
-/// Compares two sets, and prints how they differ.
-pub(super) fn compare(
-    before: &RunSet,
-    after: &RunSet,
-    limits: &[Limit],
-    render: fn(&Comparison) -> Styled,
-) -> Result<Comparison, Failure> {
-    let comparison = Comparison::new(before, after, limits).map_err(Failure::usage_from)?;
-    if let Some(warning) = after.deletion_warning().or(before.deletion_warning()) {
-        eprint_warning(&warning);
-    }
-    let mut text = render(&comparison);
-    text.trim_end();
-    print_styled(&text);
-    // The first failure goes into the command's error.
-    for failure in comparison.failures.iter().skip(1) {
-        eprint_wrapped(failure);
-    }
-    Ok(comparison)
+    )))
 }

@@ -23,7 +23,6 @@ mod send;
 mod serve;
 mod stats;
 mod subscription;
-mod tune;
 mod worker;
 
 use clap::Subcommand;
@@ -42,7 +41,6 @@ pub(super) enum Command {
     #[command(override_usage = "s3mq plan [OPTIONS] --rate <PER_SECOND>")]
     Plan(Box<bench::PlanArgs>),
     Capacity(Box<capacity::Args>),
-    Tune(Box<tune::Args>),
     Compare(compare::Args),
     Schema(schema::Args),
     Send(send::Args),
@@ -74,7 +72,6 @@ impl Command {
                 Self::Bench(args) => bench::run(*args, &given).await,
                 Self::Plan(args) => bench::plan(*args, &given),
                 Self::Capacity(args) => capacity::run(*args, &given).await,
-                Self::Tune(args) => tune::run(*args, &given).await,
                 Self::Compare(args) => compare::run(args).await,
                 Self::Schema(args) => schema::run(&args),
                 Self::Send(args) => send::run(args).await,

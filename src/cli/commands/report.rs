@@ -19,7 +19,7 @@ use crate::results::files::ownership::{REPORT, is_foreign};
 /// the results: a sweep, a single rate, a tuning, a capacity search, repeated runs or a comparison.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// Result directories: the --output-dir of `bench`, `capacity` or `tune`, or their --run,
+    /// Result directories: the --output-dir of `bench` or `capacity`, or their --run,
     /// s3://BUCKET/PATH
     #[arg(default_value = "benchmark-results", value_name = "DIR")]
     directories: Vec<PathBuf>,

@@ -15,7 +15,7 @@ struct Page {
 /// The name of a command, and the line that describes it.
 type Summary = (&'static str, &'static str);
 
-const PAGES: [Page; 18] = [
+const PAGES: [Page; 17] = [
     Page {
         command: "bench",
         examples: &[
@@ -38,14 +38,6 @@ const PAGES: [Page; 18] = [
         examples: &[
             "s3mq capacity --slo 'p99<2s'",
             "s3mq capacity --bucket my-bucket --message-size 1KiB --max-rate 500k",
-        ],
-    },
-    Page {
-        command: "tune",
-        examples: &[
-            "s3mq tune --rate 20k --slo 'p99<1s'",
-            "s3mq tune --bucket my-bucket --rate 5k --slo 'p99<500ms' --commit-intervals \
-             100ms,200ms,400ms",
         ],
     },
     Page {
@@ -143,10 +135,6 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
                 "Measure latency, cost and losses at one rate or several",
             ),
             ("capacity", "Find the highest rate that meets an objective"),
-            (
-                "tune",
-                "Find the cheapest commit interval that meets an objective",
-            ),
             (
                 "plan",
                 "Estimate the cost on S3 and on Kafka, without a store",

@@ -1,4 +1,4 @@
-//! Runs the commands that measure. `sweep`, `capacity` and `tune` choose the runs, and a
+//! Runs the commands that measure. `sweep` and `capacity` choose the runs, and a
 //! [`Session`] makes each of them through `run`. The `recorder` notes what happens, and
 //! `conclusion` takes the answer and the exit code from that record.
 
@@ -24,7 +24,6 @@ pub(crate) mod simulation;
 mod step;
 pub(crate) mod sweep;
 mod totals;
-pub(crate) mod tune;
 mod verdict;
 
 use std::path::PathBuf;

@@ -17,8 +17,7 @@ use crate::results::files::ownership::{Origin, SUMMARY, is_foreign};
 use crate::results::files::{PartialFile, remove_if_exists};
 use crate::results::groups::loss_cause;
 use crate::results::record::{
-    BaselineRecord, CommandKind, ComparisonRecord, Ending, InvocationKey, Record, RunRecord,
-    RunState, SweepRecord,
+    CommandKind, Ending, InvocationKey, Record, RunRecord, RunState, SweepRecord,
 };
 
 /// How a command relates to the latest one in its output directory.
@@ -45,12 +44,7 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     /// Begins a record without runs. `config` has the command's own output directory.
-    pub(crate) fn new(
-        command: CommandKind,
-        config: &Config,
-        baseline: Option<BaselineRecord>,
-        redact: fn(&str) -> String,
-    ) -> Self {
+    pub(crate) fn new(command: CommandKind, config: &Config, redact: fn(&str) -> String) -> Self {
         let output_dir = config.output.output_dir.clone();
         let record = Record {
             record_version: Record::VERSION,
@@ -58,7 +52,7 @@ impl Recorder {
             invocation: Origin::of(&config.info).key(),
             objective: config.info.goals.objective.clone(),
             asserted: config.info.goals.asserted.clone(),
-            baseline,
+            baseline: None,
             dropped_settings: Vec::new(),
             sweeps: Vec::new(),
             ending: None,
@@ -189,12 +183,6 @@ impl Recorder {
 
     pub(crate) fn set_dropped_settings(&mut self, clauses: &[String]) {
         self.record.dropped_settings = clauses.to_vec();
-    }
-
-    pub(crate) fn set_comparison(&mut self, comparison: ComparisonRecord) {
-        if let Some(baseline) = &mut self.record.baseline {
-            baseline.comparison = Some(comparison);
-        }
     }
 
     /// Records how the command ended. A command that was refused before it had a result leaves no

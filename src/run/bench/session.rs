@@ -29,8 +29,8 @@ pub(crate) struct Session {
     pub(crate) transports: Vec<Box<dyn Transport>>,
     pub(crate) launcher: Box<dyn Launcher>,
     pub(crate) recorder: Recorder,
-    /// The timing as the user gave it, without the defaults that depend on other settings. The
-    /// searches change it from run to run.
+    /// The timing as the user gave it, without the defaults that depend on other settings.
+    /// `capacity` changes it from run to run.
     pub(crate) given_timing: GivenTiming,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,

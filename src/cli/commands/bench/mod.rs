@@ -1,6 +1,5 @@
 //! `s3mq bench`, and `s3mq plan`, which takes the same options.
 
-mod baseline;
 mod delta;
 mod embedded;
 mod intervals;
@@ -22,14 +21,12 @@ use crate::base::units::{Rate, count};
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::parsing::vary;
 use crate::console::terminal::eprint_warning;
-use crate::run::bench::Session;
 use crate::run::bench::capacity::Capacity;
 use crate::run::bench::duration::default_limit;
 use crate::run::bench::sweep::{self, SweepOptions};
 use crate::spec::options::{CommitInterval, MAX_UNTIL_DECIDED};
 use crate::spec::setting::Setting;
 use crate::spec::variant::distinct;
-use baseline::{Baseline, BaselineArgs};
 use rates::RateArgs;
 use variants::VariantArgs;
 
@@ -79,9 +76,6 @@ pub(crate) struct Args {
     #[command(flatten)]
     objective: ObjectiveArgs,
 
-    #[command(flatten)]
-    baseline: BaselineArgs,
-
     // These flags are read once for each variant, by `variants::expand`.
     #[command(flatten)]
     _setup: SetupArgs,
@@ -98,40 +92,16 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
     }
     let setup = args.resolve(given)?;
     args.check_objective(&setup)?;
-    let config = setup.config();
-    let baseline = args
-        .baseline
-        .read(&config.info, args.repeat, &config.output.output_dir)?;
     args.warn_of_unreachable_objective(&setup);
 
     let options = SweepOptions {
         repeat: args.repeat,
         resumes: args.resume,
     };
-    let purpose = Purpose::Bench {
-        options,
-        baseline: baseline.as_ref().map(Baseline::to_record),
-    };
-    let mut session = setup.start(purpose, given).await?;
-    let ran = measure(&mut session, options, baseline).await;
+    let mut session = setup.start(Purpose::Bench(options), given).await?;
+    let ran = sweep::run(&mut session, options).await;
     session.end(ran).await?;
     Ok(Exit::Ok)
-}
-
-/// Makes all runs, and compares them with the `baseline`.
-async fn measure(
-    session: &mut Session,
-    options: SweepOptions,
-    baseline: Option<Baseline>,
-) -> Result<(), Failure> {
-    if let Some(baseline) = &baseline {
-        baseline.check(&session.variants)?;
-    }
-    sweep::run(session, options).await?;
-    if let Some(baseline) = &baseline {
-        baseline.compare(session)?;
-    }
-    Ok(())
 }
 
 impl Args {
@@ -158,10 +128,10 @@ impl Args {
 
     /// The longest interval that a fit can choose. Fails if the other options allow no fit.
     fn longest_fit(&self) -> Result<CommitInterval, Failure> {
-        if self.resume || self.baseline.is_given() {
+        if self.resume {
             return Err(Failure::usage(
                 "--commit-interval fit may choose another interval each time, so it can't go with \
-                 --resume or --baseline; give the interval of the earlier results",
+                 --resume; give the interval of the earlier results",
             ));
         }
         self.objective.longest_possible_interval().ok_or_else(|| {
@@ -177,9 +147,9 @@ impl Args {
     fn length_follows_objective(&self, variant: &VariantArgs, given: &GivenOptions) -> bool {
         let is_given = given.origin(Setting::Duration) != OptionOrigin::Default
             || given.varies(Setting::Duration.flag());
-        let is_compared = self.repeat > 1 || self.baseline.is_given();
+        let is_repeated = self.repeat > 1;
         let pauses = variant.args.run.consumer_pause.is_some();
-        self.objective.has_slo_on_latency() && !is_given && !is_compared && !pauses
+        self.objective.has_slo_on_latency() && !is_given && !is_repeated && !pauses
     }
 
     /// Sets the limit of a run that lasts until its objective is decided.

@@ -69,22 +69,12 @@ impl ObjectiveArgs {
         &self.assertions
     }
 
-    /// Keeps the conditions that apply to `rate`.
-    pub(crate) fn only_for(self, rate: Rate) -> Self {
-        self.retain(|condition| condition.applies_to(rate))
-    }
-
-    /// Keeps the conditions that name no rate.
-    pub(crate) fn only_for_all_rates(self) -> Self {
-        self.retain(Assertion::applies_to_all_rates)
-    }
-
-    /// Drops the conditions that don't apply, with a warning. Such a condition is not an error,
-    /// because a `--config` file that several commands share may have conditions for other rates.
-    fn retain(mut self, applies: impl Fn(&Assertion) -> bool) -> Self {
+    /// Drops the conditions that name a rate, with a warning. Such a condition is not an error,
+    /// because a `--config` file that is shared with a bench may have it.
+    pub(crate) fn only_for_all_rates(mut self) -> Self {
         let ignored = self
             .assertions
-            .extract_if(.., |condition| !applies(condition));
+            .extract_if(.., |condition| !condition.applies_to_all_rates());
         for condition in ignored {
             eprint_warning(&format!(
                 "--assert '{}' is ignored: it is about one rate of a bench",

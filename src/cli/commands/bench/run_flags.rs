@@ -26,7 +26,7 @@ use crate::spec::{
 pub(crate) struct RunFlags {
     /// How long to send at each rate. `auto` sends until the objective is clearly met or missed,
     /// for ten minutes at most. With --slo on latency, the default is to send until it is decided
-    /// too, for at least a minute, unless --consumer-pause, --repeat or --baseline is given
+    /// too, for at least a minute, unless --consumer-pause or --repeat is given
     #[arg(id = "seconds_to_stream", long, setting = Setting::Duration)]
     pub(crate) length: RunLength,
 

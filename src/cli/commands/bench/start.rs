@@ -20,7 +20,7 @@ use crate::console::terminal::{eprint_warning, print_wrapped, reserve_stdout_for
 use crate::results::files::ownership::next_invocation;
 use crate::results::files::{lock_directory, prepare_directory};
 use crate::results::hosts::StoreAccess;
-use crate::results::record::{BaselineRecord, CommandKind};
+use crate::results::record::CommandKind;
 use crate::run::bench::sweep::SweepOptions;
 use crate::run::bench::{Beginning, BenchError, Config, Console, Recorder, Session};
 use crate::run::launch::Launcher;
@@ -35,12 +35,9 @@ use s3mq_queue::storage::{self, LakePath};
 
 /// What a session is started for.
 pub(crate) enum Purpose {
-    Bench {
-        options: SweepOptions,
-        baseline: Option<BaselineRecord>,
-    },
-    /// `capacity` or `tune`, which plan their runs once they are connected.
-    Search(CommandKind),
+    Bench(SweepOptions),
+    /// `capacity`, which plans its runs once it is connected.
+    Capacity,
 }
 
 impl Setup {
@@ -126,14 +123,13 @@ impl Setup {
     fn begin_record(&self, purpose: Purpose) -> std::io::Result<Recorder> {
         let mut recorder;
         match purpose {
-            Purpose::Search(command) => {
-                recorder = Recorder::new(command, self.config(), None, redact_message);
+            Purpose::Capacity => {
+                recorder = Recorder::new(CommandKind::Capacity, self.config(), redact_message);
                 recorder.make_room(Beginning::New)?;
                 recorder.save()?;
             }
-            Purpose::Bench { options, baseline } => {
-                recorder =
-                    Recorder::new(CommandKind::Bench, self.config(), baseline, redact_message);
+            Purpose::Bench(options) => {
+                recorder = Recorder::new(CommandKind::Bench, self.config(), redact_message);
                 if !options.resumes {
                     recorder.plan(&options.sweeps_of(&self.configs()));
                     recorder.make_room(Beginning::New)?;

@@ -55,7 +55,7 @@ fn run_command(
             variants,
             transports: vec![Box::new(memory.clone())],
             launcher: Box::new(Fake(move |actor: Actor| actor.play(memory.clone()))),
-            recorder: Recorder::new(kind, &config, None, str::to_owned),
+            recorder: Recorder::new(kind, &config, str::to_owned),
             stop: CancellationToken::new(),
             console: Console::new(true),
             _output_lock: tempfile::tempfile().unwrap(),

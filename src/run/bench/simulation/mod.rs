@@ -85,7 +85,7 @@ pub(crate) async fn run_sweep(
 ) -> SweepOutcome {
     let quiet = true;
     let mut console = Console::new(quiet);
-    let mut recorder = Recorder::new(CommandKind::Bench, config, None, str::to_owned);
+    let mut recorder = Recorder::new(CommandKind::Bench, config, str::to_owned);
     let running = async {
         unless_stopped(stop, transport.check(&config.info.spec, &config.rates)).await?;
         for &rate in &config.rates {
