@@ -5,7 +5,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     for (name, value) in s3mq::cli::corrected_variables() {
         // SAFETY: no other thread has been started, so nothing else reads the environment.
-        #[allow(unsafe_code, reason = "clap and the AWS SDK read the environment")]
+        #[allow(unsafe_code, reason = "the AWS SDK reads the environment")]
         unsafe {
             std::env::set_var(name, value);
         }

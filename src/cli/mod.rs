@@ -34,7 +34,7 @@ pub use parsing::file_marks::corrected_variables;
 use self::bench_child::BenchChild;
 use self::commands::Command;
 use self::parsing::given_options::GivenOptions;
-use self::parsing::{definition, file_marks, help, parse_command, secrets};
+use self::parsing::{file_marks, help, parse_command, secrets, sources};
 use crate::base::exit::Exit;
 use crate::base::system::machine::reuse_memory;
 use crate::console::process::first_process;
@@ -138,7 +138,10 @@ impl Job {
                 role_json,
                 arguments,
             })),
-            None => parse_command(&file_marks::corrected_line(&arguments)),
+            None => {
+                let typed = file_marks::corrected_line(&arguments);
+                parse_command(&typed, &sources::variables_of_process())
+            }
         }
     }
 }
@@ -165,19 +168,6 @@ fn exit_code(mut outcome: Result<Exit, Failure>) -> u8 {
             failure.exit.code()
         }
     }
-}
-
-/// Parses the command line of another program whose options work like ours. Exits if it is invalid.
-pub fn parse<Args: Parser>() -> Args {
-    let matches = Args::command()
-        .mut_args(definition::with_common_settings)
-        .get_matches();
-    Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
-}
-
-/// Runs a command and prints its failure, if it has one.
-pub fn execute(command: impl Future<Output = Result<Exit, Failure>> + Send + 'static) -> ExitCode {
-    run_to_end(Box::pin(command)).into()
 }
 
 /// Runs a command with logging, and returns its exit code.

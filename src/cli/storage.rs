@@ -45,7 +45,7 @@ pub struct StorageArgs {
 
     /// URL of the S3 server: http://HOST:PORT, https://HOST or, behind a reverse proxy,
     /// https://HOST/PATH
-    #[arg(long, value_name = "URL", hide_env_values = true)]
+    #[arg(long, value_name = "URL")]
     pub endpoint: Option<String>,
 
     /// Bucket name
@@ -244,6 +244,12 @@ impl StorageArgs {
                 (error, _) => error.into(),
             }
         })
+    }
+
+    /// Fails if a file that these options name can't be read.
+    pub(crate) fn check_files(&self) -> Result<(), Failure> {
+        self.trust()?;
+        Ok(())
     }
 
     /// Which TLS certificates to accept. Reads `--ca-cert`.

@@ -53,3 +53,12 @@ pub(super) fn stage_summary(step: &StepReport, stage: Stage) -> Option<&StageSum
 pub(super) fn attempts_of_both_roles(step: &StepReport, purpose: Purpose) -> u64 {
     step.producer.requests.attempts(purpose) + step.consumer.requests.attempts(purpose)
 }
+
+/// A range, or a single value if both ends read the same.
+pub(super) fn range(low: String, separator: &str, high: String) -> String {
+    if low == high {
+        low
+    } else {
+        format!("{low}{separator}{high}")
+    }
+}

@@ -8,6 +8,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::kafka_file::{self, PropertyLine};
 use super::options::CommitInterval;
 use crate::base::exit::Failure;
 use crate::base::units::count;
@@ -23,14 +24,13 @@ pub(crate) struct KafkaArgs {
 
     /// Use this existing topic. It is never deleted, and messages of other producers are ignored
     /// [default: a bench creates one for each rate]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["kafka_partitions", "kafka_replication_factor"])]
     pub(crate) kafka_topic: Option<String>,
 
     /// Partitions of the topics that a bench creates, and of the estimate of Kafka's cost
     #[arg(
         long,
         setting = Setting::KafkaPartitions,
-        conflicts_with = "kafka_topic",
         value_parser = count::<u16>(1..=10_000)
     )]
     pub(crate) kafka_partitions: Option<u16>,
@@ -39,7 +39,6 @@ pub(crate) struct KafkaArgs {
     #[arg(
         long,
         setting = Setting::KafkaReplicationFactor,
-        conflicts_with = "kafka_topic",
         value_parser = count::<u16>(1..=1000)
     )]
     pub(crate) kafka_replication_factor: Option<u16>,
@@ -47,12 +46,17 @@ pub(crate) struct KafkaArgs {
     /// A property of librdkafka, such as linger.ms=0; may be repeated, and overrides
     /// --kafka-properties. If Kafka doesn't run, only linger.ms counts, for the estimate of its
     /// cost
-    #[arg(long, setting = Setting::KafkaConfig, value_name = "KEY=VALUE", hide_env_values = true)]
+    #[arg(long, setting = Setting::KafkaConfig, value_name = "KEY=VALUE")]
     pub(crate) kafka_config: Vec<Property>,
 
-    /// Properties of librdkafka, one KEY=VALUE a line, as `kcat -F` takes them. Put passwords here
+    /// Properties of librdkafka, one KEY=VALUE a line, as `kcat -F` takes them. Put passwords here.
+    /// If Kafka doesn't run, only linger.ms counts
     #[arg(long, value_name = "FILE")]
     pub(crate) kafka_properties: Option<PathBuf>,
+
+    /// The content of `kafka_properties`, if it has been read. A pipe can't be read again.
+    #[arg(skip)]
+    pub(crate) read_properties: Option<Vec<PropertyLine>>,
 }
 
 impl KafkaArgs {
@@ -61,16 +65,31 @@ impl KafkaArgs {
         self.kafka_partitions.unwrap_or(default_partitions(members))
     }
 
-    /// Whether `--kafka-config` has a property that matters only if Kafka runs.
+    /// The properties in the file of `--kafka-properties`.
+    pub(crate) fn file_properties(&self) -> Result<Vec<PropertyLine>, Failure> {
+        match (&self.read_properties, &self.kafka_properties) {
+            (Some(lines), _) => Ok(lines.clone()),
+            (None, Some(path)) => kafka_file::read(path),
+            (None, None) => Ok(Vec::new()),
+        }
+    }
+
+    /// The properties that have been read from the file, and then those of `--kafka-config`.
+    pub(crate) fn all_properties(&self) -> impl DoubleEndedIterator<Item = &Property> {
+        let lines = self.read_properties.iter().flatten();
+        lines.map(|line| &line.property).chain(&self.kafka_config)
+    }
+
+    /// Whether there is a property that matters only if Kafka runs.
     pub(crate) fn has_more_than_linger(&self) -> bool {
-        let mut properties = self.kafka_config.iter().map(Property::split);
+        let mut properties = self.all_properties().map(Property::split);
         properties.any(|property| property.is_none_or(|(key, _)| !LINGER_NAMES.contains(&key)))
     }
 
-    /// The `linger.ms` that `--kafka-config` gives, under any of its names. The estimate of Kafka's
-    /// cost needs it even in a build without librdkafka.
+    /// The `linger.ms` that the user gives, under any of its names. The estimate of Kafka's cost
+    /// needs it even in a build without librdkafka.
     pub(crate) fn linger_ms(&self) -> Result<Option<f64>, Failure> {
-        let properties = self.kafka_config.iter().filter_map(Property::split);
+        let properties = self.all_properties().filter_map(Property::split);
         let mut lingers = properties.filter(|(key, _)| LINGER_NAMES.contains(key));
         let Some((key, value)) = lingers.next_back() else {
             return Ok(None);
@@ -83,7 +102,7 @@ impl KafkaArgs {
                 Ok(Some(ms))
             }
             _ => Err(Failure::usage(format!(
-                "--kafka-config: {key}: give a number of milliseconds, up to {MAX_LINGER_MS}"
+                "Kafka's {key} is invalid; give a number of milliseconds, up to {MAX_LINGER_MS}"
             ))),
         }
     }
@@ -156,6 +175,13 @@ impl Property {
             return Err(PropertyError::SecretInValue);
         }
         Ok((key, value))
+    }
+
+    /// Whether the property turns compression on.
+    pub(crate) fn sets_codec(&self) -> bool {
+        self.split().is_some_and(|(key, value)| {
+            matches!(key, "compression.type" | "compression.codec") && value != "none"
+        })
     }
 
     /// Whether neither the key nor the value may hold a secret.

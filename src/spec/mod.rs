@@ -7,6 +7,7 @@ mod duration_advice;
 pub(crate) mod figure;
 pub(crate) mod info;
 pub(crate) mod kafka;
+pub(crate) mod kafka_file;
 pub(crate) mod options;
 pub(crate) mod prices;
 mod resolve;

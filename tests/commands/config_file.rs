@@ -71,25 +71,21 @@ fn check_takes_the_store_from_the_file_of_a_bench() {
         "{heads:?}"
     );
 
-    store
-        .s3mq("check --round-trips 1")
-        .env("S3MQ_CONFIG", "of-a-bench.toml")
-        .run()
-        .exits(0);
-
     snapshot!([check("buckt = 'b'".to_owned()).failure(2)]);
 }
 
 #[test]
 fn a_file_may_have_options_of_the_other_transport() {
     for (command, more, code) in [
-        ("tune", "", 0),
+        ("capacity", "", 0),
+        ("plan", "transport = 'kafka'\nrepeat = 5", 0),
         ("bench --transport kafka", "data-compression = 'lz4'", 0),
         ("bench --kafka-topic orders", "", 2),
         ("bench --kafka-partitions 3", "", 0),
         ("bench --kafka-replication-factor 2", "", 0),
         ("bench --transport kafka", "store-model = 's3-express'", 2),
         ("bench --transport delta,kafka", "nack-rate = 0.1", 2),
+        ("bench --transport delta,kafka", "max-redeliveries = 3", 0),
     ] {
         let printing = s3mq(&format!("{command} --config topic.toml --print-config"));
         fs::write(printing.path("topic.toml"), TOPIC.to_owned() + more).unwrap();
@@ -141,6 +137,7 @@ fn an_invalid_config_file_is_refused() {
     let mut texts = Vec::new();
     for text in [
         "raet = 1000",
+        "baseline = 'old'",
         "rate = [",
         "rate = { value = 1 }",
         "rate = -1",
@@ -170,34 +167,11 @@ fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
 }
 
 #[test]
-fn only_tune_leaves_the_directory_of_a_bench_alone() {
-    for (command, line, is_used) in [
-        ("tune --rate 200", "commit-interval = '500ms'", false),
-        ("tune --rate 200", "transport = ['delta', 'kafka']", false),
-        ("tune --rate 200", "repeat = 2", false),
-        ("tune --rate 200", "", true),
-        ("capacity", "rates = [100, 200]", true),
-        ("capacity", "commit-interval = '500ms'", true),
-    ] {
-        let search = s3mq(&format!("{command} --config topic.toml --print-config"));
-        let file = format!("output_dir = 'precious'\n{line}");
-        fs::write(search.path("topic.toml"), file).unwrap();
-        let search = search.run();
-        search.exits(0);
-        assert_eq!(search.stdout.contains("precious"), is_used, "{line}");
-        assert_eq!(search.stderr.contains("`output-dir`"), !is_used, "{line}");
-    }
-}
+fn a_printed_file_gives_the_same_options_again() {
+    let flags = "--rate 200 --vary producers=1,2 --transport delta,kafka --assert lost=0";
+    let first = s3mq(&format!("bench {flags} --print-config")).run();
+    let second = s3mq("bench --config topic.toml --print-config");
+    fs::write(second.path("topic.toml"), &first.exits(0).stdout).unwrap();
 
-#[test]
-fn tune_takes_the_file_of_a_bench() {
-    let bench =
-        s3mq("bench --rate 200 --commit-interval 500ms --transport delta,kafka --print-config")
-            .run();
-    let tune = s3mq("tune --config topic.toml --print-config");
-    fs::write(tune.path("topic.toml"), &bench.exits(0).stdout).unwrap();
-    let tune = tune.run();
-    let lines = tune.exits(0).stdout.lines();
-    let given: Vec<_> = lines.filter(|line| !line.starts_with('#')).collect();
-    assert_eq!(given, ["rate = 200"]);
+    assert_eq!(second.run().exits(0).stdout, first.stdout);
 }

@@ -1,11 +1,11 @@
-//! `s3mq plan`, and what `capacity` and `tune` do regardless of the figures that they measure.
+//! `s3mq plan`, a dry run, and what `capacity` does regardless of the figures that it measures.
 
 use crate::support::benches::json_lines;
 use crate::support::harness::s3mq;
 
 #[test]
 fn a_plan_needs_no_store_and_says_what_it_can_not_know() {
-    let plan = s3mq("bench --dry-run --s3-backend s3 --rate 1k --prices r2 --repeat 3").run();
+    let plan = s3mq("bench --dry-run --bucket a-bucket --rate 1k --prices r2 --repeat 3").run();
     snapshot!([
         plan.exits(0).transcript(),
         s3mq("plan --rate 1k --autocommit-duration-ms auto")
@@ -27,7 +27,7 @@ fn a_dry_run_shows_dollars_only_if_its_bench_would() {
     ] {
         let plan = s3mq(&format!("bench --dry-run --rate 100 {options}")).run();
         plan.exits(0)
-            .check(plan.stdout.contains("requests/s"), "the requests");
+            .check(plan.stdout.contains(" requests"), "the requests");
         plan.check(plan.stdout.contains('$') == has_dollars, "the dollars");
         plan.check(plan.stdout.starts_with("The bench takes "), "the time");
     }
@@ -39,13 +39,6 @@ fn a_dry_run_warns_of_a_bench_that_is_too_short_for_its_objective() {
     let dry_run = s3mq(&format!("bench --dry-run {options}")).run();
     let has_warned = dry_run.stderr.contains("the bench would not start");
     dry_run.exits(0).check(has_warned, "the warning");
-}
-
-#[test]
-fn a_dry_run_names_the_average_rate_of_its_amounts() {
-    let dry_run = s3mq("bench --dry-run --rate 1k --average-rate 17").run();
-    let is_named = dry_run.stdout.contains("17 messages/s");
-    dry_run.exits(0).check(is_named, "the average rate");
 }
 
 #[test]
@@ -63,26 +56,9 @@ fn a_plan_suggests_express_unless_it_is_for_another_store() {
 }
 
 #[test]
-fn tune_runs_a_quiet_topic_for_longer_or_says_for_how_long() {
-    let tune = s3mq("tune --rate 20 --slo p99<1s --commit-intervals 200,1000 --verbose");
-    let mut tune = tune.spawn();
-    let role = tune.wait_for_line("a role", |line| {
-        line.contains("seconds_to_stream").then(|| line.to_owned())
-    });
-    assert!(
-        role.contains(r#""seconds_to_stream":60.0"#)
-            || role.contains(r#"\"seconds_to_stream\":60.0"#),
-        "{role}"
-    );
-    tune.signal(rustix::process::Signal::INT);
-    tune.finish().exits(130);
-    let commands = [
-        "tune --rate 20 --duration 20",
-        "tune --rate 20 --duration 20 --commit-intervals 100,5000",
-        "tune --rate 1",
-        "bench --rate 1 --duration auto",
-    ];
-    snapshot!(commands.map(|command| s3mq(&format!("{command} --slo p99<1s")).run().refusal()));
+fn a_topic_that_is_too_quiet_to_decide_its_objective_is_refused() {
+    let bench = s3mq("bench --rate 1 --duration auto --slo p99<1s").run();
+    snapshot!([bench.refusal()]);
 }
 
 #[test]
@@ -129,16 +105,13 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
     assert!((6_048e9..6_500e9).contains(&bytes), "{bytes}");
     assert!(is_near(seconds, bytes / 500e6), "{bytes} {seconds}");
 
-    let plan = s3mq(
-        "bench --dry-run --prices s3-standard --rate 100 --retention 7d --commit-interval 500ms",
-    )
-    .run();
+    let plan = s3mq("plan --verbose --rate 100 --retention 7d --commit-interval 500ms").run();
     snapshot!([plan.exits(0).transcript()]);
 }
 
 #[test]
-fn a_dry_run_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
-    let options = "bench --dry-run --prices s3-standard --rate 1k --retention 7d --subscription a";
+fn a_verbose_plan_prints_the_parts_of_its_bill_in_one_table() {
+    let options = "plan --verbose --rate 1k --retention 7d --subscription a";
 
     let plan = s3mq(options).run();
     let json = s3mq(options).arg("--json").run();
@@ -146,13 +119,14 @@ fn a_dry_run_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
     let parts = json_lines(json.exits(0)).remove(0)["bill"][0]["parts"].take();
     plan.exits(0);
     let cells_of_line = |index: usize| {
-        let line = plan.stdout.lines().nth(index).unwrap();
+        let (_, table) = plan.stdout.split_once("\n$/month").unwrap();
+        let line = table.lines().nth(index).unwrap();
         line.split("  ")
             .map(str::trim)
             .filter(|cell| !cell.is_empty())
     };
-    let headings = cells_of_line(6);
-    let amounts = cells_of_line(7);
+    let headings = cells_of_line(1);
+    let amounts = cells_of_line(2);
     let row = Vec::from_iter(headings.zip(amounts));
 
     for part in ["data", "commits", "subscriptions", "retention", "storage"] {
@@ -210,18 +184,9 @@ fn a_search_or_a_duration_that_can_not_work_is_refused() {
 
 #[test]
 fn a_search_for_an_objective_out_of_reach_fails_and_leaves_its_report() {
-    for (command, options) in [
-        ("capacity", "--max-rate 1 --commit-interval 50ms"),
-        ("tune", "--rate 100 --commit-intervals 50ms"),
-    ] {
-        let search = s3mq(&format!(
-            "{command} {options} --duration 1 --slo cost<0.01 --quiet"
-        ))
-        .run();
-        search
-            .exits(4)
-            .read(&format!("{command}-results/report.html"));
-    }
+    let search =
+        s3mq("capacity --max-rate 1 --commit-interval 50ms --duration 1 --slo cost<0.01 --quiet");
+    search.run().exits(4).read("capacity-results/report.html");
 }
 
 #[test]
@@ -259,15 +224,21 @@ fn a_flag_overrides_the_variable_of_an_option_that_it_conflicts_with() {
 
 #[test]
 fn a_plan_takes_more_processes_than_one_host_runs() {
-    for command in [
-        "plan --producers 100",
-        "plan --consumers 100",
-        "plan --tables 50 --producers 50",
-        "plan --subscription a --subscription b --subscription-type shared --consumers 50",
-        "bench --producers 100",
+    for processes in [
+        "--producers 100",
+        "--consumers 100",
+        "--subscription a --subscription b --subscription-type shared --consumers 50",
     ] {
-        let plan = s3mq(&format!("{command} --dry-run --rate 10k")).run();
-        plan.exits(0)
-            .check(plan.stdout.contains("needs --workers"), command);
+        s3mq(&format!("plan --rate 10k {processes}")).run().exits(0);
+        let dry_run = s3mq(&format!("bench --dry-run --rate 10k {processes}")).run();
+        dry_run
+            .exits(0)
+            .check(dry_run.stdout.contains("needs --workers"), processes);
     }
+}
+
+#[test]
+fn a_chart_gets_its_directory() {
+    let plan = s3mq("plan --rate 100 --chart new/cost.svg").run();
+    assert!(plan.exits(0).read("new/cost.svg").starts_with("<svg"));
 }

@@ -65,6 +65,7 @@ mod unsent;
 mod usage;
 mod user_files;
 mod values;
+mod variables;
 mod verdicts;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq");

@@ -85,14 +85,6 @@ fn a_commit_interval_that_could_be_seconds_is_named_with_its_unit() {
                 .run(),
             true,
         ),
-        (
-            s3mq("tune --rate 10 --commit-intervals 1,2,5s --print-config").run(),
-            true,
-        ),
-        (
-            s3mq("tune --rate 10 --commit-intervals 50,100 --print-config").run(),
-            false,
-        ),
         (plan_with_file("commit-interval = 1"), true),
         (plan_with_file("commit-interval = 1.0"), true),
         (plan_with_file("commit-interval = '1,000'"), false),
@@ -144,7 +136,8 @@ fn a_misread_list_or_a_shortened_name_gets_a_hint() {
         s3mq("plan --rates").arg("2,500, 7,500"),
         s3mq("plan --rate 10 --commit-interval").arg("1s 100ms"),
         s3mq("plan --rate 1k,2k"),
-        s3mq("plan --rate 1k --warmup 5s"),
+        s3mq("bench --rate 1k --warmup 5s"),
+        s3mq("plan --rate 1k --lease 5s"),
         s3mq("plan --rate 1k --commit-intervals 200,400"),
         s3mq("plan --rate 1k --commit-interval 200,400"),
     ];

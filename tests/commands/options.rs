@@ -51,7 +51,6 @@ fn two_values(option: &Arg) -> [String; 2] {
     let values = match option.get_long().unwrap() {
         _ if !option.get_action().takes_values() => ["true", "false"],
         "slo" | "assert" => ["p99<1s", "p99<2s"],
-        "fail-on" => ["p99>10%", "p99>20%"],
         "kafka-config" | "tag" => ["linger.ms=1", "linger.ms=2"],
         "nack-rate" => ["0.1", "0.2"],
         "retention" => ["7000", "8000"],
@@ -95,12 +94,10 @@ fn assert_warns(finished: &Finished, words: &str) {
 #[ignore = "slow"]
 fn varying_any_option_names_the_value_that_it_replaces() {
     let mut varied = 0;
-    for sample in Sample::all_of("plan") {
+    for sample in Sample::all_of("bench") {
         let Sample { name, values, .. } = &sample;
-        let mut line = format!("plan --vary {name}={}", values[1]);
-        if name == "transport" || name == "client" {
-            line = line.replace("plan", "bench");
-        } else if name.starts_with("kafka-") {
+        let mut line = format!("bench --vary {name}={}", values[1]);
+        if name.starts_with("kafka-") {
             line += " --transport delta,kafka";
         }
         for flag in &sample.required {
@@ -108,18 +105,16 @@ fn varying_any_option_names_the_value_that_it_replaces() {
         }
 
         let from_file = with_file(&line, &sample.entry());
-        if from_file.stderr.starts_with("error: --vary: ") {
+        if from_file.stderr.starts_with("error: --vary has ") {
             continue;
         }
         varied += 1;
-        assert_warns(&from_file, &format!("--{name}"));
+        assert_warns(&from_file, &format!("`{name}` in a.toml is replaced"));
 
         let from_variable = with_variable(&line, &sample.variable(), &values[0]);
-        if name == "key" {
-            // A bench ignores S3MQ_KEY, which is meant for `send`, so it replaces nothing.
-            assert_eq!(from_variable.exits(0).stderr, "");
-        } else {
-            assert_warns(&from_variable, &format!("--{name}"));
+        // A bench ignores S3MQ_KEY, which is meant for `send`, so that replaces nothing.
+        if name != "key" {
+            assert_warns(&from_variable, &sample.variable());
         }
     }
     assert!(varied > 45, "{varied}");
@@ -137,8 +132,8 @@ fn varying_an_option_names_the_options_that_it_replaces() {
         let from_file = with_file(&line, &format!("{name} = '{value}'"));
         let from_variable = with_variable(&line, &variable, value);
 
-        assert_warns(&from_file, &format!("file gives --{name} {value}, but"));
-        assert_warns(&from_variable, &format!("{variable} gives --{name}"));
+        assert_warns(&from_file, &format!("`{name}` in a.toml is replaced"));
+        assert_warns(&from_variable, &format!("{variable} is replaced"));
     }
 }
 
@@ -168,7 +163,7 @@ fn a_flag_or_a_variable_overrides_a_conflicting_option_that_the_file_varies() {
         .run();
 
     for bench in [&with_flag, &with_variable] {
-        assert_warns(bench, "but this command uses --payload-file mine");
+        assert_warns(bench, "this command uses --payload-file mine");
     }
 }
 
@@ -211,42 +206,23 @@ fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
             "vary = ['poll=auto,fixed']",
             "no such option",
         ),
-        (
-            "capacity",
-            "seconds_to_stream = 'auto'",
-            "chooses the length",
-        ),
-        (
-            "tune --rate 70",
-            "vary = ['commit-interval=1s,2s']",
-            "tune searches",
-        ),
-        (
-            "tune --rate 70",
-            "vary = ['group-commit=true,false']",
-            "tune tries both",
-        ),
-        ("tune --rate 70", "REPEAT = 2", "only a bench takes it"),
+        ("bench", "vary = ['prices=r2,s3-express']", "can't vary it"),
+        ("capacity", "seconds_to_stream = 'auto'", "only for a bench"),
     ] {
         assert_warns(&with_file(line, file), warning);
     }
 }
 
 #[test]
-fn a_command_refuses_an_entry_that_would_change_its_result() {
+fn capacity_refuses_a_dry_run_and_several_values() {
     snapshot!(
         [
-            ("bench", "vary = ['prices=r2,s3-express']"),
             ("capacity", "commit-interval = ['100ms', '2s']"),
             (
                 "capacity",
                 "key-distribution = 'zipf'\nvary = ['keys=5,50']"
             ),
-            ("tune --rate 70", "dry-run = true"),
-            (
-                "bench --vary consumers=1,2",
-                "vary = ['message-size=100,200']"
-            ),
+            ("capacity", "dry-run = true"),
             (
                 "capacity --transport kafka --kafka-config acks=1",
                 "vary = ['kafka-config=linger.ms=1,linger.ms=9']"
@@ -273,9 +249,62 @@ fn each_varied_option_names_only_the_value_that_it_replaces() {
 }
 
 #[test]
-fn a_plan_names_the_flags_that_have_no_effect_on_it() {
-    let plan = s3mq("plan --rate 70 --tag a=b --output-dir c").run();
-    assert_warns(&plan, "--output-dir and --tag have no effect, since");
+fn a_plan_refuses_the_flags_of_a_bench_and_names_the_entries_that_change_a_real_bill() {
+    s3mq("plan --rate 70 --output-dir c")
+        .run()
+        .refuses(&["unexpected argument '--output-dir'"]);
+
+    let file = "subscription = 'a'\noutput-dir = 'c'\nmax-redeliveries = 3\nnack-rate = 0.1";
+    snapshot!([with_file("plan", file).exits(0).errors()]);
+}
+
+#[test]
+fn a_plan_takes_the_linger_from_kafkas_properties() {
+    let plan = |flags: &str| {
+        let plan = s3mq(&format!("plan --json --rate 2k --keys 500 {flags}"));
+        let text = "acks=all\r\nlinger.ms = 200\r\n";
+        fs::write(plan.path("client.properties"), text).unwrap();
+        plan.run().exits(0).stdout.clone()
+    };
+
+    let from_file = plan("--kafka-properties client.properties");
+
+    assert_eq!(from_file, plan("--kafka-config linger.ms=200"));
+    assert_ne!(from_file, plan(""));
+    let overridden = plan("--kafka-properties client.properties --kafka-config linger.ms=5");
+    assert_eq!(overridden, plan(""));
+}
+
+#[test]
+fn a_value_without_an_effect_gets_a_warning() {
+    for (idle, with_effect) in [
+        ("--compression-ratio 4", "--data-compression zstd"),
+        ("--compression-ratio 4", "--vary data-compression=none,lz4"),
+        ("--ack-interval-ms 5000", "--lease-seconds 15"),
+        ("--average-rate 100", "--rates 50,100"),
+    ] {
+        let plan = |flags: &str| {
+            let plan = s3mq(&format!("plan --message-size 1kB --subscription a {flags}"));
+            plan.env("S3MQ_RATE", "50").run()
+        };
+        let (name, _) = idle.split_once(' ').unwrap();
+
+        assert_warns(&plan(idle), name);
+        assert_eq!(plan(&format!("{idle} {with_effect}")).exits(0).stderr, "");
+    }
+}
+
+#[test]
+fn a_dry_run_reads_every_file_of_its_bench() {
+    for flags in [
+        "--transport delta,kafka --kafka-properties absent",
+        "--bucket a-bucket --ca-cert absent",
+        "--faults absent",
+        "--payload-file absent",
+    ] {
+        let dry_run = s3mq(&format!("bench --dry-run --rate 5 {flags}")).run();
+        dry_run.refuses(&["absent: "]);
+    }
 }
 
 #[test]
@@ -297,12 +326,15 @@ fn a_file_that_varies_the_transport_may_vary_the_options_of_both() {
 }
 
 #[test]
-fn a_plan_needs_no_baseline_for_the_limits_of_a_file() {
-    with_file("plan", "fail-on = 'p99>10%'").exits(0);
+fn the_lists_of_a_file_and_of_a_flag_add_up() {
+    let bench = with_file("bench --vary consumers=1,2", "vary = ['seed=1,2']");
+
+    let both = r#"vary = ["seed=1,2", "consumers=1,2"]"#;
+    bench.check(bench.exits(0).stdout.contains(both), both);
 }
 
 /// The flags that the client `deltalake` refuses, each with a command that has it.
-const OWN_CLIENT: [(&str, &str); 17] = [
+const OWN_CLIENT: [(&str, &str); 16] = [
     ("bench", "--subscription s"),
     ("bench", "--group-commit=true"),
     ("bench", "--retention 1h"),
@@ -310,7 +342,6 @@ const OWN_CLIENT: [(&str, &str); 17] = [
     ("bench", "--duration auto"),
     ("bench", "--slo cost<50 --slo p99<1s"),
     ("bench", "--assert 70:cost>=1"),
-    ("bench", "--fail-on cost>10% --baseline b"),
     ("producer", "--append-to-existing"),
     ("producer", "--retention 1h --keep-unacknowledged"),
     ("producer", "--group-commit"),
@@ -360,10 +391,6 @@ fn the_deltalake_client_refuses_an_option_from_any_source_in_any_variant() {
         with_file(alone, "retention = '7d'"),
         with_variable(alone, "S3MQ_RETENTION", "7d"),
         with_file(&format!("{alone} --group-commit"), topic),
-        with_file(
-            "bench --vary client=s3mq,deltalake --baseline b --fail-on cost>10%",
-            topic,
-        ),
         with_file("bench --subscription s", "client = 'deltalake'"),
         with_file(
             "bench --client deltalake",
@@ -380,7 +407,7 @@ fn the_deltalake_client_takes_the_other_values() {
         "--group-commit=false",
         "--poll fixed --poll-interval-ms 5",
         "--commit-interval auto",
-        "--slo p99<1s --baseline b --fail-on p99>10%",
+        "--slo p99<1s",
         "--transport delta,kafka --dry-run",
     ] {
         with_file(&format!("bench --client deltalake {flags}"), "").exits(0);
@@ -405,18 +432,18 @@ fn kafka_runs_once_beside_both_clients() {
 #[test]
 fn a_command_that_predicts_refuses_the_deltalake_client_from_any_source() {
     let axis = "client=s3mq,deltalake";
-    for command in ["plan", "capacity", "tune --rate 70"] {
+    for command in ["plan", "capacity"] {
         let varying = format!("vary = ['{axis}']");
         for finished in [
             with_file(&format!("{command} --client deltalake"), ""),
             with_file(command, "client = 'deltalake'"),
-            with_file(command, &varying),
             with_variable(command, "S3MQ_CLIENT", "deltalake"),
-            with_variable(command, "S3MQ_VARY", axis),
         ] {
             finished.exits(2).complains(&["log grows", "`s3mq bench`"]);
         }
 
+        with_file(command, &varying).exits(2);
+        with_variable(command, "S3MQ_VARY", axis).exits(2);
         with_file(command, "client = 's3mq'").exits(0);
         with_file(&format!("{command} --client s3mq"), &varying).exits(0);
         let help = s3mq(&format!("{command} --help")).run();

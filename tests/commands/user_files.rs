@@ -56,7 +56,7 @@ fn a_file_means_the_same_however_it_was_saved() {
             include_str!("../../src/spec/prices/tables/r2.toml"),
         ),
     ] {
-        let plan = format!("plan --rate 100 --json {flag}");
+        let plan = format!("bench --dry-run --rate 100 --json {flag}");
         let clean = stdout(with_file(&plan, text));
         for file in as_saved(text) {
             assert_eq!(stdout(with_file(&plan, file)), clean, "{flag}");
@@ -150,10 +150,10 @@ fn settings_that_are_huge_or_no_text_are_refused() {
     let huge = tempfile::NamedTempFile::new().unwrap();
     huge.as_file().set_len(5 << 30).unwrap();
     for flag in ["--config", "--faults", "--store-model", "--prices"] {
-        let plan = format!("plan --rate 100 {flag}");
-        texts.push(s3mq(&plan).arg(huge.path()).run().refusal());
-        texts.push(s3mq(&plan).arg("/dev/zero").run().refusal());
-        texts.push(with_file(&plan, b"\n# caf\xe9\n").failure(2));
+        let dry_run = format!("bench --dry-run --rate 100 {flag}");
+        texts.push(s3mq(&dry_run).arg(huge.path()).run().refusal());
+        texts.push(s3mq(&dry_run).arg("/dev/zero").run().refusal());
+        texts.push(with_file(&dry_run, b"\n# caf\xe9\n").failure(2));
     }
     snapshot!(grouped(texts));
 }

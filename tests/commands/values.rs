@@ -137,7 +137,7 @@ fn printing(file: &str) -> S3mq {
     bench
 }
 
-/// The help of each command, which shows the values of the variables. All of them are `value`.
+/// The help of each command, if all variables are `value`.
 fn helps_with_variables(value: &str) -> Vec<String> {
     let options = options_where(|option| option.name != "key-delimiter");
     let mut commands: Vec<_> = options.iter().map(|option| &option.command).collect();
@@ -233,10 +233,10 @@ fn a_switch_that_is_off_overrides_only_itself() {
 }
 
 #[test]
-fn every_variable_may_come_from_a_windows_file() {
-    let clean = helps_with_variables("7");
-    assert!(clean.concat().contains("S3MQ_REPEAT=7]"));
-    assert!(clean == helps_with_variables("\u{feff}7\r\n"));
+fn a_variable_may_come_from_a_windows_file() {
+    let bench = s3mq("bench --print-config").env("S3MQ_REPEAT", "\u{feff}7\r\n");
+    let printed = bench.run();
+    printed.check(printed.stdout.contains("\nrepeat = 7\n"), "the value");
 
     let store = Store::start();
     let mut send = s3mq("send").env("\u{feff}S3MQ_LAKE_PATH", "orders\r");

@@ -49,11 +49,7 @@ fn the_objective_of_a_file_counts_in_every_command() {
             command.run()
         };
 
-        for command in [
-            "bench --rate 100",
-            "tune --rate 100 --commit-intervals 500",
-            "capacity --max-rate 1",
-        ] {
+        for command in ["bench --rate 100", "capacity --max-rate 1"] {
             let missed = run(command);
             texts.push(without_figures(&missed.exits(4).verdict()));
             missed.check(

@@ -161,34 +161,28 @@ fn a_plan_covers_all_variants() {
 }
 
 #[test]
-fn a_command_refuses_to_replace_a_varied_setting_with_its_default() {
+fn capacity_refuses_to_replace_a_varied_setting_with_its_default() {
     let axis = "message-size=1KB,10KB";
-    for command in [
-        "plan --rate 40 --vary producers=1,2",
-        "bench --rate 40 --vary producers=1,2",
-        "capacity --max-rate 40",
-        "tune --rate 40 --commit-intervals 100",
-    ] {
-        let with_file = s3mq(&format!("{command} --duration 2 --config a.toml"));
-        fs::write(with_file.path("a.toml"), format!("vary = ['{axis}']")).unwrap();
-        let with_variable = s3mq(&format!("{command} --duration 2")).env("S3MQ_VARY", axis);
+    let with_file = s3mq("capacity --max-rate 40 --config a.toml");
+    fs::write(with_file.path("a.toml"), format!("vary = ['{axis}']")).unwrap();
+    let with_variable = s3mq("capacity --max-rate 40").env("S3MQ_VARY", axis);
 
-        for finished in [with_file.run(), with_variable.run()] {
-            finished
-                .exits(2)
-                .complains(&["varies message-size", "--message-size"]);
-        }
+    for finished in [with_file.run(), with_variable.run()] {
+        finished
+            .exits(2)
+            .complains(&["varied message-size", "--message-size"]);
     }
 }
 
 #[test]
 fn a_command_that_drops_a_varied_switch_names_its_value() {
-    let plan = s3mq("plan --rate 40 --vary producers=1,2 --config a.toml --no-hedging");
-    fs::write(plan.path("a.toml"), "vary = ['no-hedging=true,false']").unwrap();
+    let bench = s3mq("bench --dry-run --rate 40 --config a.toml --no-hedging");
+    fs::write(bench.path("a.toml"), "vary = ['no-hedging=true,false']").unwrap();
 
-    let finished = plan.run();
+    let finished = bench.run();
 
-    let warning = "the --config file varies no-hedging, but this command uses the value true";
+    let warning =
+        "no-hedging of `vary` in a.toml is ignored, since this command uses the value true";
     finished.exits(0);
     finished.check(finished.stderr.contains(warning), warning);
 }
@@ -220,7 +214,7 @@ fn a_flag_that_replaces_the_values_of_a_variable_says_so() {
     let replaced = plan("--vary producers=3,4");
 
     replaced.check(
-        replaced.stderr.contains("uses other values: 3,4"),
+        replaced.stderr.contains("uses producers=3,4"),
         "the warning",
     );
     assert_eq!(plan("").exits(0).stderr, "");

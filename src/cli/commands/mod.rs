@@ -34,11 +34,6 @@ use super::parsing::given_options::GivenOptions;
 pub(super) enum Command {
     Profile(profile::Args),
     Bench(Box<bench::Args>),
-    /// Estimate a topic's monthly cost on a store and on Kafka, without contacting either
-    ///
-    /// It takes the options of `s3mq bench`, and --vary also takes `prices`. To see what a bench
-    /// itself would take, use `s3mq bench --dry-run`.
-    #[command(override_usage = "s3mq plan [OPTIONS] --rate <PER_SECOND>")]
     Plan(Box<bench::PlanArgs>),
     Capacity(Box<capacity::Args>),
     Compare(compare::Args),
@@ -70,7 +65,7 @@ impl Command {
             match self {
                 Self::Profile(args) => profile::run(args).await,
                 Self::Bench(args) => bench::run(*args, &given).await,
-                Self::Plan(args) => bench::plan(*args, &given),
+                Self::Plan(args) => bench::plan(&args, &given),
                 Self::Capacity(args) => capacity::run(*args, &given).await,
                 Self::Compare(args) => compare::run(args).await,
                 Self::Schema(args) => schema::run(&args),
@@ -84,7 +79,7 @@ impl Command {
                 Self::Checkpoint(args) => checkpoint::run(args).await,
                 Self::Preload(args) => preload::run(args).await,
                 Self::Maintain(args) => maintain::run(args).await,
-                Self::Subscription(args) => subscription::run(args).await,
+                Self::Subscription(args) => subscription::run(args, &given).await,
                 Self::Stats(args) => stats::run(args).await,
                 Self::Backup(args) => backup::run(args).await,
                 Self::Clean(args) => clean::run(args, &given).await,

@@ -41,7 +41,7 @@ pub(crate) struct Args {
     kafka_properties: Option<PathBuf>,
 
     /// A property of librdkafka; may be repeated, and overrides --kafka-properties
-    #[arg(long, value_name = "KEY=VALUE", hide_env_values = true)]
+    #[arg(long, value_name = "KEY=VALUE")]
     kafka_config: Vec<Property>,
 
     /// Save the values of the sampled records in this new file, so that a bench can send them. Only

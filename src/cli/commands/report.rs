@@ -10,8 +10,8 @@ use crate::cli::storage::StorageArgs;
 use crate::console::terminal::{eprint_warning, print_styled, print_verbatim};
 use crate::judge::ResultSet;
 use crate::report::{markdown, page, short_answer};
-use crate::results::files::PartialFile;
 use crate::results::files::ownership::{REPORT, is_foreign};
+use crate::results::files::{PartialFile, prepare_file};
 
 /// Draw the results of a bench, or of several, as one HTML file
 ///
@@ -94,6 +94,7 @@ fn default_output() -> Result<PathBuf, Failure> {
 }
 
 fn write_text(output: &Path, text: &str) -> Result<(), Failure> {
-    PartialFile::write_whole(output, text.as_bytes())
-        .map_err(|error| Failure::runtime(format!("cannot write the report: {error}")))
+    let failure = |error| Failure::runtime(format!("cannot write the report: {error}"));
+    prepare_file(output).map_err(failure)?;
+    PartialFile::write_whole(output, text.as_bytes()).map_err(failure)
 }

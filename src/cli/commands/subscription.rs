@@ -4,10 +4,13 @@ use clap::{Args as ClapArgs, ValueEnum};
 
 use crate::base::exit::{Exit, Failure};
 use crate::cli::interrupt::unless_interrupted;
+use crate::cli::parsing::entry::OptionOrigin;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::values::parse_start;
 use crate::cli::storage::StorageArgs;
 use crate::console::process::signals;
 use crate::console::terminal::print_verbatim;
+use crate::spec::options::value_name;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{Position, Queue, StartAt, SubscriptionName};
@@ -23,7 +26,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
-    /// The subscription to move or delete
+    /// The subscription that `seek` moves or `delete` deletes
     #[arg(
         long,
         value_name = "NAME",
@@ -31,7 +34,7 @@ pub(crate) struct Args {
     )]
     subscription: Option<SubscriptionName>,
 
-    /// The cursor's new position: `earliest`, `latest`, `snapshot`, a version, a time such as
+    /// Where `seek` moves the cursor: `earliest`, `latest`, `snapshot`, a version, a time such as
     /// 2026-12-24T08:00:00Z, a date, an age such as 2h, or a message as VERSION/FILE/MESSAGE
     #[arg(
         long,
@@ -55,6 +58,17 @@ enum Action {
     Seek,
 }
 
+impl Action {
+    /// The options that only the other actions take.
+    fn foreign_options(self) -> &'static [&'static str] {
+        match self {
+            Self::List => &["subscription", "to"],
+            Self::Delete => &["to"],
+            Self::Seek => &[],
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Target {
     Start(StartAt),
@@ -73,7 +87,16 @@ fn parse_target(text: &str) -> Result<Target, String> {
     }
 }
 
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    for option in args.action.foreign_options() {
+        if given.origin(option) == OptionOrigin::Flag {
+            let action = value_name(&args.action);
+            return Err(Failure::usage(format!(
+                "`s3mq subscription {action}` takes no --{option}; leave it out, or use `seek` to \
+                 move a subscription"
+            )));
+        }
+    }
     let stop = signals::stop_token()?;
     unless_interrupted(&stop, run_action(args)).await
 }

@@ -26,15 +26,14 @@ pub(super) const SEND: CommandSet = &["send"];
 pub(super) const SERVE: CommandSet = &["serve"];
 pub(super) const STATS: CommandSet = &["stats"];
 pub(super) const SUBSCRIPTION: CommandSet = &["subscription"];
-pub(crate) const TUNE: CommandSet = &["tune"];
 pub(super) const WORKER: CommandSet = &["worker"];
 
 /// The commands that run or plan rates.
-pub(crate) const RUNS: CommandSet = &["bench", "plan", "capacity", "tune"];
+pub(crate) const RUNS: CommandSet = &["bench", "plan", "capacity"];
+/// The commands that measure rates.
+pub(super) const MEASURES: CommandSet = &["bench", "capacity"];
 /// The commands that are given their rates and variants.
 pub(super) const SWEEPS: CommandSet = &["bench", "plan"];
-/// The commands that choose their runs themselves.
-pub(crate) const SEARCHES: CommandSet = &["capacity", "tune"];
 /// The commands that are one process of a bench.
 pub(crate) const ROLES: CommandSet = &["producer", "consumer"];
 /// The commands that carry a user's messages.

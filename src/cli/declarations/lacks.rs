@@ -3,17 +3,9 @@
 use super::BesideOurs::{LeftOut, Refused, Shared};
 use super::Lack;
 
-const NO_FORECAST: &str =
-    "whose commits slow down as the log grows, so no run predicts its monthly cost";
-
 pub(super) const COST_LIMITS: Lack = Lack {
-    reason: NO_FORECAST,
+    reason: "whose commits slow down as the log grows, so no run predicts its monthly cost",
     beside_ours: LeftOut("a check of its cost"),
-};
-
-pub(super) const COST_REGRESSIONS: Lack = Lack {
-    reason: NO_FORECAST,
-    beside_ours: Refused,
 };
 
 pub(super) const AUTO_DURATION: Lack = Lack {

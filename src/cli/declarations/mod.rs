@@ -10,7 +10,6 @@
 pub(super) mod commands;
 mod lacks;
 mod options;
-pub(super) mod reasons;
 mod values;
 
 use std::sync::LazyLock;
@@ -22,7 +21,7 @@ use crate::spec::TransportKind;
 
 static DECLARATIONS: LazyLock<Vec<Declaration>> = LazyLock::new(options::all);
 
-/// The declaration of the option called `name`. Another program's options get the defaults.
+/// The declaration of the option called `name`. An argument without a name gets the defaults.
 pub(super) fn declared(name: impl AsRef<str>) -> &'static Declaration {
     static UNDECLARED: Declaration = Declaration::new("");
     let found = DECLARATIONS
@@ -35,6 +34,7 @@ pub(super) fn declaration_of(option: &Arg) -> &'static Declaration {
     declared(option.get_long().unwrap_or_default())
 }
 
+#[cfg(test)]
 pub(super) fn all() -> &'static [Declaration] {
     &DECLARATIONS
 }
@@ -59,16 +59,15 @@ pub(super) struct Declaration {
     pub(super) replaces: Vec<&'static str>,
     /// The option without which this one has no meaning, in the commands that take both.
     pub(super) needs: Option<&'static str>,
-    /// Whether a transport that lacks the option refuses it in a `--config` file too, since the
-    /// results would mislead.
+    /// Whether a transport that lacks the option refuses it in a file or a variable too, since
+    /// the results would mislead.
     pub(super) binds_every_transport: bool,
-    skips: Vec<Skip>,
-    /// Why the option has no effect on a plan, which takes all options of a bench.
+    /// What a plan assumes in place of the option, if the real bill may depend on it. The text
+    /// follows "a plan".
     pub(super) unplanned: Option<&'static str>,
-    /// The commands that ignore the option's variable, since users export it for their benches.
+    /// The commands that ignore the option's variable, and say so. Users export it for other
+    /// commands.
     without_variable: Commands,
-    /// Whether the bench command that `tune` prints leaves out the value that `tune` was given.
-    pub(super) is_own_to_tune: bool,
 }
 
 /// Some commands that take an option, and its heading in their `--help`.
@@ -81,17 +80,6 @@ struct Listing {
 struct Summary {
     commands: Commands,
     text: &'static str,
-}
-
-/// The values of an option that some commands skip in a `--config` file. A command that runs or
-/// plans rates refuses any other entry that it doesn't take.
-pub(super) struct Skip {
-    commands: Commands,
-    has_value: fn(&str) -> bool,
-    /// One of [`reasons`].
-    pub(super) reason: &'static str,
-    /// Whether the command says so, since a reader might believe that the entry held.
-    pub(super) warns: bool,
 }
 
 /// The values of an option that only our own client takes.
@@ -203,7 +191,7 @@ impl Declaration {
     }
 
     pub(super) fn can_vary_in(&self, command: &str) -> bool {
-        includes(self.varying, command)
+        includes(self.varying, command) && self.is_taken_by(command)
     }
 
     pub(super) fn can_vary_anywhere(&self) -> bool {
@@ -212,13 +200,6 @@ impl Declaration {
 
     pub(super) fn reads_variable_in(&self, command: &str) -> bool {
         !includes(self.without_variable, command)
-    }
-
-    /// `None` unless the command skips this `value` in a `--config` file.
-    pub(super) fn skip_of(&self, command: &str, value: &str) -> Option<&Skip> {
-        self.skips
-            .iter()
-            .find(|skip| includes(skip.commands, command) && (skip.has_value)(value))
     }
 
     pub(super) fn is_only_for_kafka(&self) -> bool {
@@ -260,10 +241,8 @@ impl Declaration {
             replaces: Vec::new(),
             needs: None,
             binds_every_transport: false,
-            skips: Vec::new(),
             unplanned: None,
             without_variable: &[],
-            is_own_to_tune: false,
         }
     }
 
@@ -334,40 +313,8 @@ impl Declaration {
         self
     }
 
-    fn skipped_by(self, commands: Commands, reason: &'static str) -> Self {
-        self.skipped_if(values::is_any, commands, reason)
-    }
-
-    fn skipped_if(
-        mut self,
-        has_value: fn(&str) -> bool,
-        commands: Commands,
-        reason: &'static str,
-    ) -> Self {
-        self.skips.push(Skip {
-            commands,
-            has_value,
-            reason,
-            warns: false,
-        });
-        self
-    }
-
-    /// Applies to the clause before it, which must skip the option.
-    fn with_warning(mut self) -> Self {
-        if let Some(skip) = self.skips.last_mut() {
-            skip.warns = true;
-        }
-        self
-    }
-
-    fn unplanned(mut self, reason: &'static str) -> Self {
-        self.unplanned = Some(reason);
-        self
-    }
-
-    fn own_to_tune(mut self) -> Self {
-        self.is_own_to_tune = true;
+    fn unplanned(mut self, assumption: &'static str) -> Self {
+        self.unplanned = Some(assumption);
         self
     }
 

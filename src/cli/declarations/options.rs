@@ -8,14 +8,15 @@ use super::Transports::{self, Delta, DeltaAlone, DeltaOrFleet};
 use super::ValueKind::{Address, Conditions, OutputPath, Properties, Variants};
 use super::commands::{
     BACKUP, BENCH, CAPACITY, CHECK, CHECKPOINT, CLEAN, COMPARE, CONSUMER, Commands, MAINTAIN,
-    PIPES, PLAN, PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEARCHES, SEND,
-    SERVE, STATS, SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
+    MEASURES, PIPES, PLAN, PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEND,
+    SERVE, STATS, SUBSCRIPTION, SWEEPS, TOOLS, UPKEEP, WORKER,
 };
-use super::values::{
-    asserts_cost, compares_cost, includes_delta, is_auto, is_list, is_off, is_on, is_snapshot,
-};
-use super::{Declaration, lacks, option, reasons};
+use super::values::{asserts_cost, is_auto, is_on, is_snapshot};
+use super::{Declaration, lacks, option};
 use crate::spec::setting::Setting;
+
+const NO_FAULTS: &str = "assumes that no request is slow or fails";
+const HANDLED_ONCE: &str = "assumes that every message is handled once";
 
 pub(super) fn all() -> Vec<Declaration> {
     let topics = [
@@ -41,19 +42,12 @@ pub(super) fn all() -> Vec<Declaration> {
 }
 
 fn rates() -> Vec<Declaration> {
-    let several = |name, summary| {
-        option(name, General, &[SWEEPS])
-            .skipped_by(&[CAPACITY], reasons::SEARCHES_RATE)
-            .skipped_by(&[TUNE], reasons::ONE_RATE)
-            .summary(&[SWEEPS], summary)
-    };
+    let several = |name, summary| option(name, General, &[SWEEPS]).summary(&[SWEEPS], summary);
     let range = |name, summary| several(name, summary).replaces(&["rate", "rates"]);
     vec![
-        option("rate", General, &[SWEEPS, TUNE, PRODUCER])
+        option("rate", General, &[SWEEPS, PRODUCER])
             .replaces(&["rates", "range-start", "range-end", "range-step"])
-            .skipped_by(&[CAPACITY], reasons::SEARCHES_RATE)
-            .own_to_tune()
-            .summary(&[SWEEPS, TUNE], "Messages a second: 500, 20k, 2M")
+            .summary(&[SWEEPS], "Messages a second: 500, 20k, 2M")
             .summary(&[PRODUCER], "Messages a second: 500, 20k, or max"),
         several("rates", "Several rates: 10k,30k,70k").replaces(&[
             "rate",
@@ -64,29 +58,16 @@ fn rates() -> Vec<Declaration> {
         range("range-start", "First rate of a sweep"),
         range("range-end", "Last rate of a sweep"),
         range("range-step", "Step between rates"),
-        option("repeat", General, &[SWEEPS])
-            .unplanned(reasons::RUNS_NOTHING)
-            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH)
-            .with_warning(),
-        option("resume", General, &[SWEEPS])
-            .unplanned(reasons::STORES_NOTHING)
-            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH),
-        option("dry-run", General, &[SWEEPS, MAINTAIN])
+        option("repeat", General, &[BENCH]),
+        option("resume", General, &[BENCH]),
+        option("dry-run", General, &[BENCH, MAINTAIN])
             .only(Delta)
             .binds_every_transport()
-            .skipped_if(is_off, &[SEARCHES], reasons::SWITCHED_OFF)
             .summary(&[BENCH], "Only estimate the time, requests and storage")
             .summary(&[MAINTAIN], "Only say what would expire"),
-        option("max-rate", General, &[CAPACITY])
-            .skipped_by(&[SWEEPS, TUNE], reasons::ONLY_A_SEARCH)
-            .summary(&[CAPACITY], "Highest rate to try"),
-        option("max-seconds", General, &[SEARCHES])
-            .skipped_by(&[SWEEPS], reasons::ONLY_A_SEARCH)
-            .summary(&[CAPACITY], "Time limit of the search")
-            .summary(&[TUNE], "Time limit of each confirming run"),
-        option("commit-intervals", General, &[TUNE])
-            .skipped_by(&[SWEEPS, CAPACITY], reasons::ONLY_A_SEARCH)
-            .summary(&[TUNE], "What to try"),
+        option("max-rate", General, &[CAPACITY]).summary(&[CAPACITY], "Highest rate to try"),
+        option("max-seconds", General, &[CAPACITY])
+            .summary(&[CAPACITY], "Time limit of the search"),
     ]
 }
 
@@ -94,28 +75,14 @@ fn objective() -> Vec<Declaration> {
     vec![
         option("slo", Objective, &[RUNS])
             .own_client_if(asserts_cost, lacks::COST_LIMITS)
-            .own_to_tune()
             .value(Conditions)
-            .summary(&[BENCH, SEARCHES], "The objective: 'p99<1s', 'cost<50'"),
+            .summary(&[MEASURES], "The objective: 'p99<1s', 'cost<50'"),
         option("assert", Objective, &[RUNS])
             .own_client_if(asserts_cost, lacks::COST_LIMITS)
-            .own_to_tune()
             .value(Conditions)
             .summary(&[BENCH], "Exit with 4 unless this holds: 'p99<1s'"),
-        option("baseline", Objective, &[SWEEPS])
-            .unplanned(reasons::STORES_NOTHING)
-            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH)
-            .with_warning(),
-        // A plan compares nothing, and so must not ask for the --baseline that these limits need.
-        option("fail-on", Objective, &[SWEEPS])
-            .unplanned(reasons::STORES_NOTHING)
-            .also(General, &[COMPARE])
-            .own_client_if(compares_cost, lacks::COST_REGRESSIONS)
+        option("fail-on", General, &[COMPARE])
             .value(Conditions)
-            .needs("baseline")
-            .skipped_by(&[PLAN], reasons::STORES_NOTHING)
-            .skipped_by(&[SEARCHES], reasons::ONLY_A_BENCH)
-            .with_warning()
             .summary(&[COMPARE], "Exit with 4 if a figure got worse: 'p99>10%'"),
         option("force", General, &[COMPARE])
             .summary(&[COMPARE], "Also compare runs with different settings"),
@@ -125,16 +92,12 @@ fn objective() -> Vec<Declaration> {
 fn workload() -> Vec<Declaration> {
     vec![
         option("vary", Workload, &[SWEEPS])
-            .skipped_by(&[SEARCHES], reasons::EACH_AXIS)
             .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
         option(Setting::Duration, Workload, &[RUNS, PRODUCER])
             .own_client_if(is_auto, lacks::AUTO_DURATION)
-            .own_to_tune()
             .varies()
             .replaces(&["messages"])
-            .skipped_if(is_auto, &[CAPACITY], reasons::CHOOSES_DURATION)
-            .with_warning()
-            .summary(&[RUNS, PRODUCER], "Length of a run"),
+            .summary(&[MEASURES, PRODUCER], "Length of a run"),
         option("messages", Workload, &[PRODUCER])
             .replaces(&[Setting::Duration])
             .summary(&[PRODUCER], "How many to send, instead of a duration"),
@@ -150,9 +113,7 @@ fn workload() -> Vec<Declaration> {
         option(Setting::Tables, Workload, &[RUNS]).varies(),
         option(Setting::Arrival, Workload, &[RUNS, PRODUCER]).varies(),
         option(Setting::Seed, Workload, &[RUNS, PRODUCER]).varies(),
-        option(Setting::ConsumerPause, Workload, &[RUNS])
-            .unplanned(reasons::RUNS_NOTHING)
-            .varies(),
+        option(Setting::ConsumerPause, Workload, &[MEASURES]).varies(),
         option("schedule-share", Workload, &[PRODUCER]),
         option("start-on-stdin", General, &[PRODUCER]),
         option("producer-id", General, &[PRODUCER]),
@@ -182,7 +143,8 @@ fn messages() -> Vec<Declaration> {
             .needs(Setting::PayloadFile)
             .replaces(&[Setting::Keys, Setting::KeyDistribution])
             .also(General, &[PIPES])
-            .without_variable_in(&[RUNS, PRODUCER]),
+            .without_variable_in(&[RUNS, PRODUCER])
+            .summary(&[BENCH], "The field of your messages that is their key"),
         message(Setting::KeyDistribution).needs(Setting::Keys),
         message(Setting::PartitionBy),
         message(Setting::Schema)
@@ -190,7 +152,7 @@ fn messages() -> Vec<Declaration> {
             .also(General, &[SEND])
             .own_client(lacks::ROWS)
             .summary(
-                &[PLAN, SEARCHES, PRODUCER],
+                &[PLAN, CAPACITY, PRODUCER],
                 "Send your messages as rows of this schema",
             )
             .summary(&[SEND], "Create a queue of rows with these columns"),
@@ -209,8 +171,7 @@ fn table() -> Vec<Declaration> {
                 &[ROLES, PIPES, UPKEEP],
                 "The queue: s3://BUCKET/PATH, or PATH",
             ),
-        table("prefix", &[RUNS])
-            .unplanned(reasons::SENDS_NOTHING)
+        table("prefix", &[MEASURES])
             .also(General, &[CHECK, CLEAN])
             .without_variable_in(&[CLEAN])
             .summary(&[BENCH], "Path in the bucket")
@@ -218,20 +179,17 @@ fn table() -> Vec<Declaration> {
             .summary(&[CLEAN], "Delete all queues in this prefix, real ones too"),
         // A command that predicts has to read the option, or it would answer for another client.
         table(Setting::Client, &[RUNS, ROLES])
-            .hidden_in(&[PLAN, SEARCHES])
+            .hidden_in(&[PLAN, CAPACITY])
             .varies()
             .summary(&[BENCH, ROLES], "s3mq, or the ordinary deltalake library"),
         table(Setting::CommitInterval, &[RUNS, ROLES, SEND])
             .varies()
             .value(Variants)
-            .skipped_by(&[TUNE], reasons::SEARCHES_INTERVAL)
             .summary(&[SWEEPS, CAPACITY, PRODUCER, SEND], "Time between commits")
             .summary(&[CONSUMER], "The producers' time between commits"),
         table(Setting::GroupCommit, &[RUNS, PRODUCER, SEND])
             .also(General, &[PRELOAD])
             .own_client_if(is_on, lacks::GROUP_COMMIT)
-            .skipped_if(is_list, &[TUNE], reasons::SEARCHES_GROUP_COMMIT)
-            .own_to_tune()
             .varies()
             .without_variable_in(&[SEND])
             .summary(&[PLAN], "Let one producer commit for all")
@@ -249,9 +207,7 @@ fn table() -> Vec<Declaration> {
             .needs(Setting::Retention)
             .own_client(lacks::RETENTION)
             .summary(&[MAINTAIN], "Wait for subscriptions"),
-        table(Setting::PreloadVersions, &[RUNS])
-            .unplanned(reasons::RUNS_NOTHING)
-            .varies(),
+        table(Setting::PreloadVersions, &[MEASURES]).varies(),
         table("append-to-existing", &[PRODUCER, SEND])
             .also(General, &[PRELOAD, CHECKPOINT])
             .own_client(lacks::OTHER_TABLES),
@@ -259,8 +215,8 @@ fn table() -> Vec<Declaration> {
         table(Setting::DataCompression, &[RUNS, PRODUCER, SEND])
             .prices_kafka()
             .varies()
-            .summary(&[PLAN, SEND], "none, lz4 or zstd"),
-        option("keep-data", Table, &[RUNS]).unplanned(reasons::RUNS_NOTHING),
+            .summary(&[SWEEPS, SEND], "none, lz4 or zstd"),
+        option("keep-data", Table, &[MEASURES]),
     ]
 }
 
@@ -283,9 +239,12 @@ fn consuming() -> Vec<Declaration> {
         option("pause-seconds", General, &[CONSUMER]).needs("pause-after-seconds"),
         option("pause-after-seconds", General, &[CONSUMER]).needs("pause-seconds"),
         option("wait-timeout-seconds", Timeouts, &[CONSUMER]),
-        option(Setting::DrainTimeoutSeconds, Timeouts, &[RUNS, CONSUMER])
-            .unplanned(reasons::RUNS_NOTHING)
-            .varies(),
+        option(
+            Setting::DrainTimeoutSeconds,
+            Timeouts,
+            &[MEASURES, CONSUMER],
+        )
+        .varies(),
         polling(Setting::Poll).also(General, &[PRODUCER]).varies(),
         polling(Setting::PollIntervalMs).varies(),
         flow("max-inflight-messages"),
@@ -296,15 +255,20 @@ fn consuming() -> Vec<Declaration> {
 }
 
 fn subscription() -> Vec<Declaration> {
-    let common = |name| {
-        option(name, Subscription, &[RUNS, CONSUMER])
+    let common = |name, commands| {
+        option(name, Subscription, commands)
             .own_client(lacks::SUBSCRIPTIONS)
             .varies()
     };
-    let delivery = |name| common(name).needs(Setting::Subscription).only(Delta);
-    let handler = |name| delivery(name).only(DeltaAlone).binds_every_transport();
+    let delivery = |name, commands| {
+        common(name, commands)
+            .needs(Setting::Subscription)
+            .only(Delta)
+    };
+    let planned = |name| delivery(name, &[RUNS, CONSUMER]);
+    let measured = |name| delivery(name, &[MEASURES, CONSUMER]);
     vec![
-        common(Setting::Subscription)
+        common(Setting::Subscription, &[RUNS, CONSUMER])
             .also(General, &[RECEIVE, STATS, SUBSCRIPTION])
             .summary(&[RUNS], "A consumer group; may be repeated")
             .summary(
@@ -314,66 +278,60 @@ fn subscription() -> Vec<Declaration> {
             .summary(&[RECEIVE], "Read and acknowledge as this subscription")
             .summary(&[STATS], "Show only this subscription")
             .summary(&[SUBSCRIPTION], "The subscription to move or delete"),
-        delivery(Setting::SubscriptionType).also(General, &[RECEIVE]),
-        delivery(Setting::AckIntervalMs).also(General, &[RECEIVE]),
-        delivery(Setting::LeaseSeconds).also(General, &[RECEIVE]),
-        delivery(Setting::ReceiverQueueSize).unplanned(reasons::WITHIN_CONSUMER),
-        delivery(Setting::MaxEntries).unplanned(reasons::WITHIN_CONSUMER),
-        delivery(Setting::MaxReadBytes).unplanned(reasons::WITHIN_CONSUMER),
-        delivery(Setting::MaxAckHoles).unplanned(reasons::WITHIN_CONSUMER),
-        handler(Setting::Receivers),
-        handler(Setting::WorkTimeUs),
-        handler(Setting::AckTimeoutSeconds).unplanned(reasons::HANDLED_ONCE),
-        handler(Setting::NackRate).unplanned(reasons::HANDLED_ONCE),
-        handler(Setting::NackDelayMs).unplanned(reasons::HANDLED_ONCE),
-        handler(Setting::MaxRedeliveries).unplanned(reasons::HANDLED_ONCE),
+        planned(Setting::SubscriptionType)
+            .also(General, &[RECEIVE])
+            .summary(&[BENCH], "exclusive, failover, shared or key_shared"),
+        planned(Setting::AckIntervalMs).also(General, &[RECEIVE]),
+        planned(Setting::LeaseSeconds).also(General, &[RECEIVE]),
+        planned(Setting::Receivers),
+        planned(Setting::WorkTimeUs)
+            .only(DeltaAlone)
+            .binds_every_transport(),
+        measured(Setting::ReceiverQueueSize),
+        measured(Setting::MaxEntries),
+        measured(Setting::MaxReadBytes),
+        measured(Setting::MaxAckHoles),
+        measured(Setting::AckTimeoutSeconds).unplanned(HANDLED_ONCE),
+        measured(Setting::NackRate)
+            .only(DeltaAlone)
+            .binds_every_transport()
+            .unplanned(HANDLED_ONCE),
+        measured(Setting::NackDelayMs),
+        measured(Setting::MaxRedeliveries),
     ]
 }
 
 fn measurement() -> Vec<Declaration> {
     vec![
-        option(Setting::IntervalSeconds, Measurement, &[RUNS, ROLES])
-            .unplanned(reasons::STORES_NOTHING),
-        option("percentiles", Measurement, &[RUNS, CONSUMER]).unplanned(reasons::STORES_NOTHING),
-        option(Setting::WarmupSeconds, Measurement, &[RUNS, CONSUMER])
-            .unplanned(reasons::RUNS_NOTHING),
+        option(Setting::IntervalSeconds, Measurement, &[MEASURES, ROLES]),
+        option("percentiles", Measurement, &[MEASURES, CONSUMER]),
+        option(Setting::WarmupSeconds, Measurement, &[MEASURES, CONSUMER]),
         option("log-frequency", Measurement, &[CONSUMER]),
-        option("round-trips", General, &[CHECK])
-            .only(Delta)
-            .skipped_by(&[RUNS], reasons::ONLY_OUTPUT),
+        option("round-trips", General, &[CHECK]).only(Delta),
     ]
 }
 
 fn output() -> Vec<Declaration> {
     let path = |name, heading, commands| option(name, heading, commands).value(OutputPath);
     vec![
-        path("output-dir", Output, &[RUNS])
-            .unplanned(reasons::STORES_NOTHING)
-            .own_to_tune()
-            .summary(&[BENCH, SEARCHES], "Where results go"),
+        path("output-dir", Output, &[MEASURES]).summary(&[MEASURES], "Where results go"),
         path("output-path", Output, &[CONSUMER])
             .summary(&[CONSUMER], "Write latency percentiles to this CSV file"),
         path("raw-output-path", Output, &[CONSUMER]),
         path("hlog-output-path", Output, &[CONSUMER]),
         path("output", General, &[REPORT])
             .summary(&[REPORT], "The file to write: .html, .svg or .md"),
-        path("chart", General, &[PLAN])
-            .skipped_by(&[BENCH, SEARCHES], reasons::ONLY_OUTPUT)
-            .summary(&[PLAN], "Draw the cost against the throughput"),
+        path("chart", General, &[PLAN]).summary(&[PLAN], "Draw the cost against the throughput"),
         path("save-payloads", General, &[PROFILE]),
-        option("raw-output", Output, &[RUNS]).unplanned(reasons::STORES_NOTHING),
-        option("tag", Output, &[RUNS]).unplanned(reasons::STORES_NOTHING),
+        option("raw-output", Output, &[MEASURES]),
+        option("tag", Output, &[MEASURES]),
         option("json", Output, &[RUNS])
             .also(General, &[STATS])
-            .own_to_tune()
             .summary(&[STATS], "Print a line of JSON for each subscription"),
         option("markdown", General, &[REPORT, COMPARE])
             .summary(&[REPORT, COMPARE], "Print Markdown for a pull request"),
         option("verbose", Output, &[RUNS]).also(General, &[WORKER]),
-        option("quiet", Output, &[RUNS, ROLES, SEND])
-            .unplanned(reasons::RUNS_NOTHING)
-            .also(Process, &[PRELOAD])
-            .own_to_tune(),
+        option("quiet", Output, &[MEASURES, ROLES, SEND]).also(Process, &[PRELOAD]),
         option("progress", Output, &[ROLES])
             .summary(&[ROLES], "Show progress and a summary instead of JSON"),
     ]
@@ -395,22 +353,19 @@ fn cost() -> Vec<Declaration> {
 }
 
 fn embedded_store() -> Vec<Declaration> {
-    let embedded = |name| {
-        option(name, Embedded, &[RUNS])
+    let embedded = |name, commands| {
+        option(name, Embedded, commands)
             .also(General, &[SERVE])
             .only(Delta)
     };
     vec![
-        embedded("data-dir")
-            .unplanned(reasons::SENDS_NOTHING)
-            .value(OutputPath),
-        embedded("store-model").binds_every_transport().summary(
-            &[BENCH, SEARCHES],
-            "Imitate s3-standard, s3-express or minio-lan",
-        ),
-        embedded("faults")
-            .unplanned(reasons::NO_FAULTS)
-            .binds_every_transport(),
+        embedded("data-dir", &[MEASURES]).value(OutputPath),
+        embedded("store-model", &[RUNS])
+            .binds_every_transport()
+            .summary(&[MEASURES], "Imitate s3-standard, s3-express or minio-lan"),
+        embedded("faults", &[MEASURES])
+            .binds_every_transport()
+            .unplanned(NO_FAULTS),
         option("listen", General, &[SERVE]),
         option("max-object-mib", General, &[SERVE]),
         option("max-memory-mib", General, &[SERVE]),
@@ -419,12 +374,14 @@ fn embedded_store() -> Vec<Declaration> {
 }
 
 fn store() -> Vec<Declaration> {
-    const SHOWING: Commands = &[BENCH, SEARCHES, ROLES, PIPES, UPKEEP, CHECK, WORKER];
-    fn store(name: impl Into<&'static str>) -> Declaration {
-        option(name, Store, &[RUNS, ROLES, PIPES, UPKEEP, TOOLS]).only(DeltaOrFleet)
+    const SHOWING: Commands = &[MEASURES, ROLES, PIPES, UPKEEP, CHECK, WORKER];
+    fn requests(name: impl Into<&'static str>) -> Declaration {
+        option(name, Store, &[MEASURES, ROLES, PIPES, UPKEEP, TOOLS]).only(DeltaOrFleet)
     }
+    // A plan takes its prices from the kind of store, and may download its payload file from there.
+    let store = |name| requests(name).also(Store, &[PLAN]);
     let timeout = |name| {
-        option(name, Timeouts, &[RUNS, ROLES, PIPES])
+        option(name, Timeouts, &[MEASURES, ROLES, PIPES])
             .also(Store, &[UPKEEP, TOOLS])
             .only(DeltaOrFleet)
             .varies()
@@ -438,56 +395,46 @@ fn store() -> Vec<Declaration> {
             .also(General, &[SERVE])
             .value(Address)
             .summary(SHOWING, "Your bucket"),
-        store("region").unplanned(reasons::OWN_PRICES),
-        store("addressing").unplanned(reasons::SENDS_NOTHING),
-        store("ca-cert")
-            .unplanned(reasons::SENDS_NOTHING)
-            .replaces(&["insecure"]),
-        store("insecure")
-            .unplanned(reasons::SENDS_NOTHING)
-            .replaces(&["ca-cert"]),
-        store("create-bucket")
-            .unplanned(reasons::SENDS_NOTHING)
-            .summary(&[CHECK], "Create the bucket if it doesn't exist"),
-        store(Setting::NoHedging)
-            .unplanned(reasons::NO_FAULTS)
+        store("region").unplanned("takes its prices from --prices, in whichever region"),
+        store("addressing"),
+        store("ca-cert").replaces(&["insecure"]),
+        store("insecure").replaces(&["ca-cert"]),
+        requests("create-bucket").summary(&[CHECK], "Create the bucket if it doesn't exist"),
+        requests(Setting::NoHedging)
+            .unplanned(NO_FAULTS)
             .only(Delta)
             .varies(),
-        timeout(Setting::RequestTimeoutSeconds).unplanned(reasons::NO_FAULTS),
-        timeout(Setting::RetryTimeoutSeconds).unplanned(reasons::NO_FAULTS),
-        timeout(Setting::StallTimeoutSeconds).unplanned(reasons::NO_FAULTS),
+        timeout(Setting::RequestTimeoutSeconds),
+        timeout(Setting::RetryTimeoutSeconds),
+        timeout(Setting::StallTimeoutSeconds),
     ]
 }
 
 fn kafka() -> Vec<Declaration> {
-    const SHOWING: Commands = &[BENCH, CAPACITY, CHECK];
+    const SHOWING: Commands = &[MEASURES, CHECK];
     fn kafka(name: impl Into<&'static str>) -> Declaration {
-        option(name, Kafka, &[RUNS, ROLES, CHECK, CLEAN, WORKER]).only(Transports::Kafka)
+        option(name, Kafka, &[MEASURES, ROLES, CHECK, CLEAN, WORKER]).only(Transports::Kafka)
     }
     fn profiled(name: impl Into<&'static str>) -> Declaration {
         kafka(name).also(General, &[PROFILE])
     }
+    let priced = |option: Declaration| option.also(Kafka, &[PLAN]).prices_kafka();
     vec![
-        option(Setting::Transport, Kafka, &[RUNS, ROLES, CHECK, CLEAN])
+        option(Setting::Transport, Kafka, &[MEASURES, ROLES, CHECK, CLEAN])
             .without_variable_in(&[CLEAN])
             .varies()
             .value(Variants)
-            .skipped_if(includes_delta, &[TUNE], reasons::ONLY_DELTA)
             .summary(SHOWING, "delta, kafka, or both: delta,kafka"),
         profiled("kafka-bootstrap")
-            .unplanned(reasons::SENDS_NOTHING)
             .value(Address)
             .summary(SHOWING, "Kafka's brokers"),
-        profiled("kafka-topic").unplanned(reasons::SENDS_NOTHING),
-        profiled("kafka-properties").unplanned(reasons::ONLY_GIVEN_LINGER),
-        profiled(Setting::KafkaConfig)
+        profiled("kafka-topic"),
+        priced(profiled("kafka-properties")),
+        priced(profiled(Setting::KafkaConfig))
             .value(Properties)
-            .prices_kafka()
             .varies(),
-        kafka(Setting::KafkaPartitions).prices_kafka().varies(),
-        kafka(Setting::KafkaReplicationFactor)
-            .prices_kafka()
-            .varies(),
+        priced(kafka(Setting::KafkaPartitions)).varies(),
+        priced(kafka(Setting::KafkaReplicationFactor)).varies(),
     ]
 }
 
@@ -497,15 +444,10 @@ fn fleet() -> Vec<Declaration> {
             .needs("workers")
             .also(General, &[WORKER, CLEAN])
             .without_variable_in(&[CLEAN])
-            .own_to_tune()
             .summary(&[WORKER], "The path that the bench was given")
             .summary(&[CLEAN], "Delete what a bench with workers has left"),
-        option("workers", Fleet, &[RUNS])
-            .unplanned(reasons::RUNS_NOTHING)
-            .needs("run"),
-        option("join-timeout-seconds", Fleet, &[RUNS])
-            .unplanned(reasons::RUNS_NOTHING)
-            .also(General, &[WORKER]),
+        option("workers", Fleet, &[MEASURES]).needs("run"),
+        option("join-timeout-seconds", Fleet, &[MEASURES]).also(General, &[WORKER]),
         option("role", General, &[WORKER])
             .summary(&[WORKER], "Take only this role: producer or consumer"),
         option("name", General, &[WORKER]).summary(&[WORKER], "Name of this worker in results"),
@@ -514,7 +456,7 @@ fn fleet() -> Vec<Declaration> {
 
 fn process() -> Vec<Declaration> {
     let process = |name| option(name, Process, &[ROLES, PRELOAD]);
-    let file = |name| option(name, File, &[RUNS, CHECK]).without_variable_in(&[CHECK]);
+    let file = |name| option(name, File, &[RUNS, CHECK]);
     vec![
         process("no-preflight").only(Delta),
         process("metrics-listen")

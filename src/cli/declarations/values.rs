@@ -2,7 +2,6 @@
 
 use crate::cli::commands::bench::RunLength;
 use crate::cli::parsing::values::{parse_start, parse_switch};
-use crate::judge::Limit;
 use crate::spec::assertion::Assertion;
 use s3mq_queue::StartAt;
 
@@ -10,20 +9,8 @@ pub(super) fn is_any(_value: &str) -> bool {
     true
 }
 
-pub(super) fn includes_delta(transports: &str) -> bool {
-    transports.to_lowercase().contains("delta")
-}
-
 pub(super) fn is_auto(duration: &str) -> bool {
     duration.parse().is_ok_and(RunLength::is_auto)
-}
-
-pub(super) fn is_list(text: &str) -> bool {
-    text.contains(',')
-}
-
-pub(super) fn is_off(switch: &str) -> bool {
-    parse_switch(switch) == Ok(false)
 }
 
 pub(super) fn is_on(switch: &str) -> bool {
@@ -37,8 +24,4 @@ pub(super) fn is_snapshot(start: &str) -> bool {
 pub(super) fn asserts_cost(condition: &str) -> bool {
     let assertion = condition.parse::<Assertion>();
     assertion.is_ok_and(|assertion| assertion.is_about_cost())
-}
-
-pub(super) fn compares_cost(limit: &str) -> bool {
-    limit.parse().is_ok_and(Limit::is_about_cost)
 }

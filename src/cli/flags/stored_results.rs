@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 
 use crate::base::exit::Failure;
-use crate::cli::parsing::given_options::{GivenOptions, flag};
+use crate::cli::parsing::entry::flag;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::StorageArgs;
 use crate::console::advice::quoted;
 use crate::run::launch::fleet;
@@ -24,11 +25,9 @@ pub(crate) fn report_command(store: &Config, run: &Prefix, given: &GivenOptions)
     if store.region != "us-east-1" {
         words.push(flag("region", &store.region));
     }
-    words.extend(
-        given.typed_flags(|name| {
-            ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)
-        }),
-    );
+    for name in ["s3-backend", "addressing", "ca-cert", "insecure"] {
+        words.extend(given.flags_of(name));
+    }
     words.join(" ")
 }
 

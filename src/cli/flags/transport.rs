@@ -3,7 +3,8 @@
 use clap::Args;
 
 use crate::base::exit::Failure;
-use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
+use crate::cli::parsing::entry::OptionOrigin;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::spec::TransportKind::{self, Delta, Kafka};
 use crate::spec::kafka::{KafkaArgs, Property};
 use crate::spec::setting::{Setting, SettingArg};
@@ -58,9 +59,9 @@ pub(crate) fn names_a_cluster(kafka: &KafkaArgs, given: &GivenOptions) -> bool {
     if kafka.kafka_bootstrap.is_some() || kafka.kafka_properties.is_some() {
         return true;
     }
-    // Properties from a `--config` file count only if they include a broker's address, because the
-    // file may merely describe a topic, for example its compression.
-    if given.origin(Setting::KafkaConfig) == OptionOrigin::File {
+    // Properties from a file or a variable count only if they include a broker's address, because
+    // they may merely describe a topic, for example its compression.
+    if given.origin(Setting::KafkaConfig) != OptionOrigin::Flag {
         return kafka.kafka_config.iter().any(is_broker_address);
     }
     !kafka.kafka_config.is_empty()

@@ -4,13 +4,12 @@
 //! Alone, it refuses such an option wherever that comes from. Skipping the option would measure
 //! only another workload than the user has described.
 
-use clap::{ArgMatches, ValueEnum};
+use clap::ArgMatches;
 
-use super::config_file::FileOptions;
+use super::entry::{OptionOrigin, shell_flags};
 use super::given_options::{GivenOptions, OptionValues, option_values};
-use super::options::{is_given, option_named};
+use super::options::is_given;
 use super::transports::TransportChoice;
-use super::vary::{shared_axes, split_axis};
 use crate::base::amounts::listed;
 use crate::base::exit::Failure;
 use crate::cli::declarations::{BesideOurs, Lack, declaration_of, declared};
@@ -28,26 +27,18 @@ struct LackedOption {
 
 /// Fails if the command can't run the client `deltalake` with its options. Otherwise returns a
 /// clause on what that client leaves out, if it leaves anything out.
-pub(super) fn fit_deltalake(
-    given: &GivenOptions,
-    file: &FileOptions,
-) -> Result<Option<String>, Failure> {
+pub(super) fn fit_deltalake(given: &GivenOptions) -> Result<Option<String>, Failure> {
     let command = given.command.get_name();
     let client = declared(Setting::Client);
-    if !client.is_taken_by(command) || !TransportChoice::new(given).has_delta {
+    if !client.is_taken_by(command) || !TransportChoice::new(command, &given.entries).has_delta {
         return Ok(None);
     }
 
     let predicts = client.is_hidden_in(command);
-    if predicts && let Some(source) = source_of_varied_deltalake(given, file) {
-        return Err(cannot_predict(command, Some(source)));
-    }
     let mut has_our_client = false;
     let mut lacked = Vec::new();
     for combination in &given.combinations {
-        let Some((_, matches)) = combination.matches.subcommand() else {
-            continue;
-        };
+        let matches = &combination.matches;
         if matches.get_one::<Client>(Setting::Client.flag()) != Some(&Client::Deltalake) {
             has_our_client = true;
         } else if predicts {
@@ -67,25 +58,6 @@ pub(super) fn fit_deltalake(
         return Err(refusal(&refused, command));
     }
     Ok(left_out_clause(&lacked))
-}
-
-/// The file or the variable whose `vary` names the client `deltalake`, unless something that
-/// overrides it chooses the client. It counts even if the command ignores that `vary`.
-fn source_of_varied_deltalake(given: &GivenOptions, file: &FileOptions) -> Option<String> {
-    for axis in shared_axes(file) {
-        if let Some((name, list)) = split_axis(&axis.text)
-            && name.eq_ignore_ascii_case(Setting::Client.flag())
-            && list.split(',').any(is_deltalake)
-            && given.origin(Setting::Client) <= axis.origin
-        {
-            return Some(axis.source);
-        }
-    }
-    None
-}
-
-fn is_deltalake(value: &str) -> bool {
-    Client::from_str(value.trim(), true) == Ok(Client::Deltalake)
 }
 
 fn cannot_predict(command: &str, source: Option<String>) -> Failure {
@@ -109,9 +81,8 @@ fn lacked_options(matches: &ArgMatches, given: &GivenOptions) -> Vec<LackedOptio
             let Some(lack) = declaration.lack_of_deltalake(&value) else {
                 continue;
             };
-            let values = vec![value];
             lacked.push(LackedOption {
-                flags: OptionValues { option, values }.flags().join(" "),
+                flags: shell_flags(option, &[value]).join(" "),
                 source: source_of(declaration.name, given),
                 lack,
             });
@@ -164,10 +135,11 @@ fn left_out_clause(lacked: &[LackedOption]) -> Option<String> {
 
 /// Where the option called `name` is given, unless that is its own flag.
 fn source_of(name: &str, given: &GivenOptions) -> Option<String> {
-    if given.varies(name) {
-        return Some("--vary".to_owned());
+    let entry = given.entry(name)?;
+    if entry.origin() == OptionOrigin::Flag && !entry.is_varied {
+        return None;
     }
-    given.source_of(option_named(&given.command, name)?)
+    Some(entry.source.to_string())
 }
 
 fn from(source: Option<String>) -> String {

@@ -17,8 +17,8 @@ const VARIABLE_PREFIXES: [&str; 4] = ["S3MQ_", "MINIO_S3_", "AWS_", "RUST_LOG"];
 const DELIMITER_VARIABLE: &str = "S3MQ_KEY_DELIMITER";
 
 /// Returns the trimmed name and value of each environment variable that has a stray line ending or
-/// byte order mark. The program writes them back to the environment at startup, because clap and
-/// the AWS SDK read it directly.
+/// byte order mark. The program writes them back to the environment at startup, because the AWS
+/// SDK reads it directly.
 pub fn corrected_variables() -> BTreeMap<String, String> {
     let mut corrected = BTreeMap::new();
     for (given_name, given_value) in std::env::vars_os() {
@@ -36,9 +36,6 @@ pub fn corrected_variables() -> BTreeMap<String, String> {
         };
         if name != DELIMITER_VARIABLE {
             value = trim_file_marks(value);
-        }
-        if let Some(option) = name.strip_prefix("S3MQ_") {
-            value = trim_choice(option, value);
         }
         if name != given_name || value != given_value {
             corrected.insert(name.to_owned(), value.to_owned());

@@ -2,8 +2,11 @@
 //! first run, one line each, and examples. `--help` has all options, grouped by topic, with the
 //! text of their fields. The declaration of an option has its heading and its line in `-h`.
 
+use std::ffi::OsString;
+
 use clap::{Arg, Command};
 
+use super::options::variable_of;
 use crate::cli::declarations::{Heading, declaration_of};
 
 /// The examples of a command whose `-h` shows only some of its options.
@@ -208,7 +211,7 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
 
 /// The end of `s3mq --help`.
 pub(crate) const GENERAL: &str = "\
-Every option can also be given as the environment variable that its help names. A flag overrides \
+An option can also be given as the environment variable that its help names. A flag overrides \
 the variable, and an empty variable counts as not set. RUST_LOG chooses what is logged to \
 standard error [default: s3mq=warn].
 
@@ -274,9 +277,37 @@ fn placed(option: Arg, command: &str) -> Arg {
     }
 }
 
-/// The definition for a command line with `-h`, which parses like the full definition. It is
-/// separate because clap can't hide variables in the short help alone.
-pub(crate) fn shortened(definition: Command) -> Command {
+/// The definition that prints the help for which the `typed` words ask.
+pub(super) fn for_line(definition: Command, typed: &[OsString]) -> Command {
+    let definition = definition.mut_subcommands(|command| {
+        let name = command.get_name().to_owned();
+        command.mut_args(|option| with_variable(option, &name))
+    });
+    if typed.iter().any(|word| word == "-h") {
+        return shortened(definition);
+    }
+    definition
+}
+
+/// Names the option's environment variable in its help, if the `command` reads it.
+fn with_variable(mut option: Arg, command: &str) -> Arg {
+    let Some(name) = option.get_long() else {
+        return option;
+    };
+    if !declaration_of(&option).reads_variable_in(command) {
+        return option;
+    }
+    let note = format!("[env: {}]", variable_of(name));
+    if let Some(help) = option.get_long_help() {
+        let help = format!("{help} {note}");
+        option = option.long_help(help);
+    }
+    let help = option.get_help().cloned().unwrap_or_default();
+    option.help(format!("{help} {note}"))
+}
+
+/// Makes the short help of each command fit a screen.
+fn shortened(definition: Command) -> Command {
     // The width is fixed, because in a narrow terminal clap would give every option two lines.
     definition
         .term_width(100)
@@ -298,7 +329,6 @@ fn summarized(option: Arg, command: &str) -> Arg {
     with_hidden_aliases(option)
         .help(summary)
         .help_heading(None)
-        .hide_env(true)
         .hide_possible_values(has_value)
 }
 

@@ -8,16 +8,15 @@ use std::path::PathBuf;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Command};
 
-use super::definition::variable_of;
-use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
-use super::options::{command_in, is_repeatable, name_in, option_named};
+use super::entry::{OptionOrigin, Source};
+use super::given_options::{GivenOptions, OptionValues, option_values};
+use super::options::{command_in, is_repeatable, name_in, option_named, variable_of};
+use super::sources::Variables;
 use super::values::{has_type, is_destination};
 use crate::base::units::{may_be_list, parse_count, parse_number};
 use crate::cli::declarations::{ValueKind, declared};
-use crate::cli::storage;
 use crate::console::terminal::{eprint_note, eprint_warning};
 use crate::spec::assertion::Assertion;
-use crate::spec::setting::Setting;
 use s3mq_queue::admin::s3::user_text::path_warning;
 
 /// Finds the name among `names` that `typed` probably misspells. This is for the names that clap
@@ -51,12 +50,18 @@ pub(crate) fn option_names(command: &Command) -> impl Iterator<Item = &str> {
     shown.flat_map(|option| option.get_long_and_visible_aliases().unwrap_or_default())
 }
 
-/// Adds a tip to an error that no misspelling explains.
+/// Spells clap's tip as the help does, or adds one to an error that no misspelling explains.
 pub(crate) fn with_tip(
     mut error: clap::Error,
     line: &[OsString],
     definition: &Command,
 ) -> clap::Error {
+    // clap also suggests the hidden aliases, which have underscores.
+    if let Some(ContextValue::String(flag)) = error.get(ContextKind::SuggestedArg) {
+        let flag = flag.replace('_', "-");
+        error.insert(ContextKind::SuggestedArg, ContextValue::String(flag));
+    }
+
     let command = command_in(line, definition).unwrap_or(definition);
     let tip = if let Some(flag) = option_for_list(&error, command) {
         format!("for several values, use '{flag}'")
@@ -99,17 +104,24 @@ fn flag_for_list(name: &str, value: &str, command: &Command) -> Option<String> {
     needs_vary.then(|| format!("--vary {name}={value}"))
 }
 
-/// Warns about flags and variables that are accepted or ignored, but probably don't do what was
-/// meant.
-pub(crate) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
-    let Some(command) = command_in(line, definition) else {
-        return;
-    };
-    // Hidden commands run as child processes, and the parent has already printed the warnings.
-    if command.is_hide_set() {
-        return;
+/// Warns of input that is accepted or ignored, but probably doesn't do what was meant.
+pub(super) fn warn(
+    given: &GivenOptions,
+    line: &[OsString],
+    variables: &Variables,
+    definition: &Command,
+) {
+    warn_of_missing_units(given, line);
+    for variable in variables.keys() {
+        warn_of_misspelled_variable(variable, &given.command, definition);
     }
+    warn_of_odd_paths(given);
+    warn_of_misread_lists(given);
+    warn_of_reversed_objectives(&given.matches);
+}
 
+/// The warning depends on which of an option's names the user wrote, so it needs the typed `line`.
+fn warn_of_missing_units(given: &GivenOptions, line: &[OsString]) {
     let words: Vec<&str> = line
         .iter()
         .flat_map(|word| word.to_str().unwrap_or_default().splitn(2, '='))
@@ -122,15 +134,15 @@ pub(crate) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
         }
     }
 
-    for (variable, _) in std::env::vars_os() {
-        if let Some(variable) = variable.to_str() {
-            warn_of_variable(variable, command, definition);
+    for entry in &given.entries {
+        if let Source::File { key: name, .. } | Source::Variable(name) = &entry.source {
+            warn_of_missing_unit(name, &entry.values.join(","));
         }
     }
 }
 
 /// Warns of quotes and spaces around a path, before the command creates a queue or a file there.
-pub(crate) fn warn_of_odd_paths(given: &GivenOptions) {
+fn warn_of_odd_paths(given: &GivenOptions) {
     let GivenOptions {
         command, matches, ..
     } = given;
@@ -157,7 +169,7 @@ pub(crate) fn warn_of_odd_paths(given: &GivenOptions) {
 }
 
 /// Warns of an `--slo` that states the failure condition, as `--fail-on` does, instead of the goal.
-pub(crate) fn warn_of_reversed_objectives(matches: &ArgMatches) {
+fn warn_of_reversed_objectives(matches: &ArgMatches) {
     let Ok(Some(objectives)) = matches.try_get_many::<Assertion>("slo") else {
         return;
     };
@@ -171,77 +183,47 @@ pub(crate) fn warn_of_reversed_objectives(matches: &ArgMatches) {
     }
 }
 
-/// Warns if a variable seems meant for an option of `command`, but is ignored or lacks a unit.
-fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
-    let Some(typed) = variable.strip_prefix("S3MQ_") else {
-        return;
-    };
+/// Warns if no command reads a variable, but its name is near that of an option of `command`.
+fn warn_of_misspelled_variable(variable: &str, command: &Command, definition: &Command) {
+    let typed = variable.trim_start_matches("S3MQ_");
     let Some(name) = intended_name(typed, option_names(command)) else {
         return;
     };
-    let Some(value) = storage::variable(variable) else {
-        return;
-    };
-
-    if is_read_by_any_command(variable, definition) {
-        warn_of_missing_unit(variable, &value);
-    } else if variable != variable_of(name) {
+    let mut all_names = definition.get_subcommands().flat_map(option_names);
+    if !all_names.any(|known| variable_of(known) == variable) {
         eprint_warning(&format!(
             "the variable {variable} is ignored; did you mean {}?",
             variable_of(name)
         ));
-    } else if let Some(pathway_flag) = name.parse().ok().and_then(Setting::pathway_flag) {
-        // The variable is spelled correctly, but the option was renamed, and the variable for its
-        // old name takes precedence.
-        eprint_warning(&format!(
-            "the variable {variable} is ignored, since {} is set too",
-            variable_of(pathway_flag)
-        ));
     }
-}
-
-fn is_read_by_any_command(variable: &str, definition: &Command) -> bool {
-    definition
-        .get_subcommands()
-        .flat_map(Command::get_arguments)
-        .filter_map(|option| option.get_env())
-        .any(|name| name == variable)
 }
 
 /// Warns if the flag, variable or key `name` gives a commit interval without a unit, and the user
 /// may have meant seconds. The number is read as milliseconds, whereas every other option reads
 /// seconds unless it has `ms` in its name.
-pub(crate) fn warn_of_missing_unit(name: &str, value: &str) {
+fn warn_of_missing_unit(name: &str, value: &str) {
     let normalized_name = name.to_lowercase().replace('_', "-");
     if !normalized_name.contains("commit-interval") {
         return;
     }
 
-    // If the option takes one interval rather than a list, a comma is a thousands separator.
-    if value.contains(',') && !normalized_name.ends_with("intervals") {
-        return;
-    }
-
-    let first = value.split(',').next().unwrap_or_default().trim();
-    // In `50,100` the second number shows that milliseconds are meant, but in `1,5s` it doesn't.
-    let all_may_be_seconds = value
-        .split(',')
-        .all(|interval| may_be_seconds(interval.trim_end_matches('s')));
-    if may_be_seconds(first) && all_may_be_seconds {
+    // A comma groups digits here, since each interval of a list needs a unit.
+    let number = value.trim();
+    if !number.contains(',') && may_be_seconds(number) {
         eprint_warning(&format!(
-            "{name} {first} has no unit, so it means a commit every {first} ms; write {first}ms \
-             or {first}s"
+            "{name} {number} has no unit, so it means a commit every {number} ms; write \
+             {number}ms or {number}s"
         ));
     }
 }
 
 /// Warns of a list whose items are separated in another way than s3mq reads them.
-pub(super) fn warn_of_misread_lists(given: &GivenOptions) {
+fn warn_of_misread_lists(given: &GivenOptions) {
     for OptionValues { option, values } in option_values(&given.matches, &given.command) {
         let name = option.get_long().unwrap_or_default();
         let text = values.join(",");
-        let is_interval = name.starts_with("commit-interval");
-        if name == "rates" || name == "commit-intervals" {
+        let is_interval = name == "commit-interval";
+        if name == "rates" {
             warn_of_grouped_item(&format!("--{name}"), &text);
         }
         if takes_one_number(option) && may_be_list(&text) {

@@ -5,9 +5,17 @@ use std::ffi::OsString;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use super::config_file::CONFIG;
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::spec::setting::Setting;
+
+pub(super) const CONFIG: &str = "config";
+pub(super) const PRINT_CONFIG: &str = "print-config";
+pub(super) const VARY: &str = "vary";
+
+/// The environment variable for an option's name.
+pub(crate) fn variable_of(name: &str) -> String {
+    format!("S3MQ_{}", name.to_uppercase().replace('-', "_"))
+}
 
 /// Looks up the subcommand that the first argument of a command line names.
 pub(crate) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Option<&'a Command> {
@@ -20,10 +28,10 @@ pub(crate) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
         || command.get_arg_conflicts_with(other).contains(&one)
 }
 
-/// Whether `one` takes the place of `other` if it is given more directly, as a flag for example.
+/// Whether `one` is another way to say what `other` says.
 pub(crate) fn overrides(one: &Arg, other: &Arg) -> bool {
     let name = other.get_long().unwrap_or_default();
-    one == other || declaration_of(one).replaces.contains(&name)
+    declaration_of(one).replaces.contains(&name)
 }
 
 /// The option's name in `--NAME` or `--NAME=VALUE`.
@@ -56,7 +64,7 @@ pub(crate) fn has_properties(option: &Arg) -> bool {
     declaration_of(option).value == ValueKind::Properties
 }
 
-/// Whether an option is given by a flag or a variable.
+/// Whether an option has a value other than its default in `matches`.
 pub(crate) fn is_given(matches: &ArgMatches, option: &Arg) -> bool {
     let id = option.get_id().as_str();
     if matches.try_contains_id(id).is_err() {
@@ -67,9 +75,35 @@ pub(crate) fn is_given(matches: &ArgMatches, option: &Arg) -> bool {
         .is_some_and(|source| source != ValueSource::DefaultValue)
 }
 
-/// Whether an option is given by a flag of the command line that `matches` were parsed from.
-pub(crate) fn is_on_command_line(matches: &ArgMatches, option: &Arg) -> bool {
-    matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine)
+/// A command line that gives the `parser` those of its options which `matches` has.
+pub(crate) fn line_for(parser: &Command, matches: &ArgMatches) -> Vec<OsString> {
+    let mut line = vec![OsString::from(parser.get_name())];
+    for option in parser.get_arguments() {
+        if !is_given(matches, option) {
+            continue;
+        }
+        let values = matches.get_raw(option.get_id().as_str());
+        for value in values.into_iter().flatten() {
+            let mut word = OsString::from("--");
+            word.push(option.get_long().unwrap_or_default());
+            if !is_switch(option) {
+                word.push("=");
+                word.push(value);
+            }
+            line.push(word);
+        }
+    }
+    line
+}
+
+/// The values of an option as they were given, with their secrets.
+pub(super) fn raw_values(matches: &ArgMatches, option: &Arg) -> Vec<String> {
+    let values = matches.get_raw(option.get_id().as_str());
+    values
+        .into_iter()
+        .flatten()
+        .map(|value| value.to_string_lossy().into_owned())
+        .collect()
 }
 
 /// Whether `name` is the option's name or one of its aliases, ignoring case.

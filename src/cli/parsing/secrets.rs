@@ -6,31 +6,23 @@ use clap::Arg;
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::cli::declarations::{ValueKind, declaration_of};
+use crate::spec::kafka::Property;
 use s3mq_queue::admin::s3::user_text::{
     ends_with_secret_name, printable, redact_address, redact_refused, redact_secrets,
     trim_file_marks,
 };
 
-/// An option's value without credentials.
-pub(crate) fn redact_value(option: &Arg, value: &str) -> String {
-    if declaration_of(option).value == ValueKind::Address {
-        redact_address(value)
-    } else {
-        redact_secrets(value)
+/// An option's values without credentials.
+pub(super) fn printable_values(option: &Arg, values: &[String]) -> Vec<String> {
+    let mut printable = Vec::new();
+    for value in values {
+        match declaration_of(option).value {
+            ValueKind::Address => printable.push(redact_address(value)),
+            ValueKind::Properties if !Property::from(value.as_str()).is_safe_to_print() => {}
+            _ => printable.push(redact_secrets(value)),
+        }
     }
-}
-
-/// Keeps the help from showing the value of an option's variable, if that value has credentials or
-/// control characters.
-pub(crate) fn hidden_in_help(option: Arg) -> Arg {
-    let Some(value) = option.get_env().and_then(std::env::var_os) else {
-        return option;
-    };
-    let value = value.to_string_lossy();
-    if value.contains(char::is_control) || redact_value(&option, &value) != value {
-        return option.hide_env_values(true);
-    }
-    option
+    printable
 }
 
 /// Redacts the secrets in any command-line values that `message` quotes.

@@ -6,14 +6,11 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, PossibleValue, TypedValueParser};
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
-use super::definition::variable_of;
-use super::options::is_switch;
-use crate::base::units::parse_count;
+use crate::base::units::{parse_count, parse_number};
 use crate::cli::Cli;
 use crate::cli::declarations::{ValueKind, declaration_of};
-use crate::cli::storage::variable;
 use s3mq_queue::StartAt;
 use s3mq_queue::admin::s3::user_text;
 use s3mq_queue::storage::{LakePath, Prefix};
@@ -81,15 +78,6 @@ pub(crate) fn parse_switch(text: &str) -> Result<bool, &'static str> {
     user_text::parse_switch(text).ok_or("must be true or false")
 }
 
-/// Whether an option is a switch whose environment variable is set to false.
-pub(crate) fn is_switched_off(option: &Arg) -> bool {
-    if !is_switch(option) {
-        return false;
-    }
-    let name = variable_of(option.get_long().unwrap_or_default());
-    variable(&name).is_some_and(|value| parse_switch(&value) == Ok(false))
-}
-
 /// Parses a start position in a queue. A version number is parsed like any count, except that it
 /// can't have a suffix, because `5m` means five minutes ago.
 pub(crate) fn parse_start(text: &str) -> Result<StartAt, String> {
@@ -97,6 +85,12 @@ pub(crate) fn parse_start(text: &str) -> Result<StartAt, String> {
         && let Some(version) = parse_count(text)
     {
         return Ok(StartAt::Version(version));
+    }
+    // `stats` groups the digits of an age, as in `1,200 s`.
+    let number = text.trim_end_matches(|c: char| c.is_alphabetic() || c.is_whitespace());
+    let mut text = text.to_owned();
+    if parse_number(number).is_some() {
+        text = text.replace(',', "");
     }
     text.parse::<StartAt>().map_err(|error| error.to_string())
 }
@@ -114,9 +108,7 @@ pub(crate) fn trim_choice<'a>(name: &str, value: &'a str) -> &'a str {
 
 fn takes_choice(name: &str) -> bool {
     let name = name.to_lowercase().replace('_', "-");
-    // `Cli::definition` can't be used yet, because it would cache the environment variables before
-    // they have been trimmed.
-    let definition = Cli::command();
+    let definition = Cli::definition();
     definition
         .get_subcommands()
         .flat_map(Command::get_arguments)
@@ -142,5 +134,19 @@ pub(crate) fn built_in_name(text: &str) -> String {
         text.to_owned()
     } else {
         text.to_lowercase()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn an_age_may_be_written_as_stats_prints_it() {
+        let age = StartAt::Age(Duration::from_secs(1_200));
+        assert_eq!(parse_start("1,200 s"), Ok(age));
+        assert!(parse_start("1,2 s").is_err());
     }
 }

@@ -25,7 +25,6 @@ use crate::spec::TableSpec;
 use crate::spec::info::RunInfo;
 use crate::spec::options::CommitInterval;
 use crate::spec::prices::Prices;
-use crate::spec::setting::Setting;
 use crate::spec::variant::Variant;
 use crate::spec::workload::Records;
 
@@ -204,17 +203,19 @@ impl Plan {
         Ok(Self {
             info: info.clone(),
             table: table.clone(),
-            variant: info.origin.variant.without(Setting::Transport),
+            variant: info.origin.variant.clone(),
             rates: rate_plans,
             break_even: BreakEven::find(&searcher),
         })
     }
 
-    /// The cost of the PUTs that preload the tables of one rate with versions.
+    /// The PUTs that preload the table of one rate: a data file and a log entry for each version.
+    pub(crate) fn preload_puts(&self) -> u64 {
+        2 * self.table.preload_versions
+    }
+
     pub(crate) fn preload_usd(&self) -> f64 {
-        // Each preloaded version takes one PUT for its data file, and one for its log entry.
-        let puts = 2 * self.table.preload_versions * u64::from(self.info.spec.topic.tables);
-        puts as f64 * self.info.pricing.prices.put_list_per_million / 1e6
+        self.preload_puts() as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 
     /// The costs of this workload at other average rates.

@@ -19,6 +19,10 @@ impl Cluster {
         ))
     }
 
+    pub(crate) fn of_variant(args: &KafkaArgs) -> Result<Self, Failure> {
+        Self::new(args)
+    }
+
     pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {
         Self::new(args)
     }

@@ -59,6 +59,14 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Checks the options, without connecting.
     pub(crate) fn new(args: &KafkaArgs) -> Result<Self, Failure> {
+        let mut args = args.clone();
+        args.read_properties = Some(args.file_properties()?);
+        settings::warn_of_ignored(&args)?;
+        Self::of_variant(&args)
+    }
+
+    /// Like [`Self::new`], without the warnings that the first variant has caused.
+    pub(crate) fn of_variant(args: &KafkaArgs) -> Result<Self, Failure> {
         if let Some(topic) = &args.kafka_topic {
             names::check_topic(topic)?;
         }

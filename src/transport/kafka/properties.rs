@@ -4,7 +4,6 @@
 //! Error messages never include a secret.
 
 use std::fmt::Display;
-use std::path::Path;
 
 use rdkafka::ClientConfig;
 use rdkafka::error::KafkaError;
@@ -13,8 +12,8 @@ use rdkafka::types::RDKafkaConfRes;
 use super::login::parse_jaas;
 use super::settings::BOOTSTRAP;
 use crate::base::exit::Failure;
-use crate::base::input;
-use crate::spec::kafka::{Property, is_secret, looks_like_property_name, trim_invisible};
+use crate::spec::kafka::{Property, is_secret, looks_like_property_name};
+use crate::spec::kafka_file::PropertyLine;
 
 /// A property, under librdkafka's name.
 pub(super) struct Entry {
@@ -99,56 +98,24 @@ pub(super) fn from_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure>
     Ok(entries)
 }
 
-pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
-    let file = format!("--kafka-properties {}", path.display());
-    let text =
-        input::read_text(path).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
-    let text = text.replace("\r\n", "\n");
-    let mut lines = (1..).zip(text.split(['\n', '\r']).map(trim_invisible));
-
+pub(super) fn from_file(lines: &[PropertyLine]) -> Result<Vec<Entry>, Failure> {
     let mut entries = Vec::new();
     let mut follows_secret = false;
-    while let Some((number, line)) = lines.next() {
-        if line.is_empty() || line.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut line = line.to_owned();
-        // Only `sasl.jaas.config` may continue on the next line. Otherwise a trailing backslash
-        // could append a line with a password to a value that is shown in the results.
-        while line.starts_with("sasl.jaas.config") && line.ends_with('\\') {
-            line.pop();
-            if let Some((_, continuation)) = lines.next() {
-                line.push_str(continuation);
-            }
-        }
-
-        let property = Property::from(unescape(line).as_str());
-        for entry in translate(&property, &format!("{file}: line {number}"))? {
-            if !is_serialization_property(&entry.key) {
-                entries.push(Entry {
-                    follows_secret,
-                    ..entry
-                });
-            }
+    for PropertyLine { property, origin } in lines {
+        for entry in translate(property, origin)? {
+            entries.push(Entry {
+                follows_secret,
+                ..entry
+            });
         }
         follows_secret = property.split().is_some_and(|(key, _)| is_secret(key));
     }
     Ok(entries)
 }
 
-/// Removes the escapes that Java's tools write. A line with a password is left unchanged, because
-/// Java's tools never write librdkafka's password properties.
-fn unescape(line: String) -> String {
-    let key = line.split('=').next().unwrap_or_default();
-    if key.contains("password") {
-        return line;
-    }
-    line.replace("\\:", ":").replace("\\=", "=")
-}
-
 /// Whether a property is about serializers or the schema registry. Confluent's files have such
 /// properties, and s3mq ignores them.
-fn is_serialization_property(key: &str) -> bool {
+pub(super) fn is_serialization_property(key: &str) -> bool {
     key.starts_with("schema.registry.")
         || key.starts_with("basic.auth.")
         || key.ends_with("serializer")

@@ -10,7 +10,9 @@ use s3mq_queue::DataCompression;
 use super::login::check_mechanism;
 use super::numbers;
 use super::properties::{self, Entry};
+use crate::base::amounts::listed;
 use crate::base::exit::Failure;
+use crate::console::terminal::eprint_warning;
 use crate::spec::kafka::{
     JAVA_BATCH_SIZE, KafkaArgs, LATER_DEFAULTS, LIBRDKAFKA_BATCH_SIZE, STICKY_MS, codec_name,
     is_secret, trim_invisible,
@@ -248,13 +250,8 @@ impl Settings {
 
 /// The user's properties: first those of the file, and then those of the flags.
 fn given_properties(args: &KafkaArgs) -> Result<Vec<Entry>, Failure> {
-    let mut given = match &args.kafka_properties {
-        Some(path) => properties::from_file(path)?,
-        None => Vec::new(),
-    };
-    // Ignore reserved properties in the file instead of failing, because other programs may use the
-    // same file.
-    given.retain(|entry| !is_reserved(&entry.key));
+    let mut given = properties::from_file(&args.file_properties()?)?;
+    given.retain(|entry| !is_ignored_in_file(&entry.key));
 
     for entry in properties::from_flags(&args.kafka_config)? {
         if is_reserved(&entry.key) {
@@ -263,6 +260,29 @@ fn given_properties(args: &KafkaArgs) -> Result<Vec<Entry>, Failure> {
         given.push(entry);
     }
     Ok(given)
+}
+
+/// Whether s3mq goes on without a property of the file. Users give us the files of their services,
+/// so such a property is no mistake there.
+fn is_ignored_in_file(key: &str) -> bool {
+    is_reserved(key) || properties::is_serialization_property(key)
+}
+
+/// Names the properties of the file that no client gets.
+pub(super) fn warn_of_ignored(args: &KafkaArgs) -> Result<(), Failure> {
+    let mut keys = Vec::new();
+    for entry in properties::from_file(&args.file_properties()?)? {
+        if is_ignored_in_file(&entry.key) && !keys.contains(&entry.key) {
+            keys.push(entry.key);
+        }
+    }
+    if !keys.is_empty() {
+        eprint_warning(&format!(
+            "s3mq ignores {} of --kafka-properties, since its own clients decide that",
+            listed(&keys)
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses a list of brokers that is empty, or has credentials or a URL.

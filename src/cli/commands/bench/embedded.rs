@@ -3,7 +3,8 @@
 use super::SetupArgs;
 use crate::base::exit::Failure;
 use crate::base::units::{Rate, Seconds, grouped};
-use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
+use crate::cli::parsing::entry::OptionOrigin;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::BackendArg;
 use s3mq_queue::storage;
 use s3mq_server::{Faults, Model, Server};

@@ -50,7 +50,7 @@ impl VariantSetup {
         {
             return Ok(None);
         }
-        let own = Cluster::new(&self.args.transport.kafka)?;
+        let own = Cluster::of_variant(&self.args.transport.kafka)?;
         if own.child_environment() != shared.child_environment() {
             return Err(Failure::usage(
                 "--vary: all variants share their connection to Kafka; run a bench for each cluster or login",

@@ -1,6 +1,7 @@
-//! `s3mq bench`, and `s3mq plan`, which takes the same options.
+//! `s3mq bench` and `s3mq plan`, and the setup of a run, which `s3mq capacity` shares with them.
 
 mod delta;
+mod dry_run;
 mod embedded;
 mod intervals;
 mod kafka;
@@ -12,23 +13,19 @@ mod run_flags;
 mod setup;
 mod setup_args;
 mod start;
+mod sweep_args;
 mod variants;
 
 use clap::Args as ClapArgs;
 
 use crate::base::exit::{Exit, Failure};
-use crate::base::units::{Rate, count};
-use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
-use crate::cli::parsing::vary;
+use crate::base::units::count;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::console::terminal::eprint_warning;
 use crate::run::bench::capacity::Capacity;
-use crate::run::bench::duration::default_limit;
 use crate::run::bench::sweep::{self, SweepOptions};
-use crate::spec::options::{CommitInterval, MAX_UNTIL_DECIDED};
-use crate::spec::setting::Setting;
 use crate::spec::variant::distinct;
-use rates::RateArgs;
-use variants::VariantArgs;
+use sweep_args::SweepArgs;
 
 pub(crate) use intervals::CommitIntervals;
 pub(super) use objective::ObjectiveArgs;
@@ -49,10 +46,9 @@ pub(super) use start::Purpose;
        s3mq bench [OPTIONS] --rates <LIST>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> \
        --range-step <PER_SECOND>")]
-#[command(arg = vary::option())]
 pub(crate) struct Args {
     #[command(flatten)]
-    rates: RateArgs,
+    sweep: SweepArgs,
 
     /// Run the sweep this many times, with the results in OUTPUT_DIR/1, OUTPUT_DIR/2 and so on.
     /// `s3mq compare` needs five repetitions to tell a difference from noise
@@ -69,12 +65,10 @@ pub(crate) struct Args {
     #[arg(long)]
     resume: bool,
 
-    /// Only estimate the time, requests and storage, and the cost if the bench would show it
+    /// Only check the options, and estimate the time, the requests and the storage of the bench.
+    /// `s3mq plan` estimates a month in production
     #[arg(long)]
     dry_run: bool,
-
-    #[command(flatten)]
-    objective: ObjectiveArgs,
 
     // These flags are read once for each variant, by `variants::expand`.
     #[command(flatten)]
@@ -83,15 +77,11 @@ pub(crate) struct Args {
 
 /// Runs `s3mq bench`: resolves the flags, connects to the store, and runs the rates.
 pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
-    if args.dry_run {
-        let args = PlanArgs {
-            chart: None,
-            bench: args,
-        };
-        return plan(args, given);
-    }
     let setup = args.resolve(given)?;
-    args.check_objective(&setup)?;
+    if args.dry_run {
+        return dry_run::run(&args, setup);
+    }
+    setup.check_objective(&args.sweep.objective)?;
     args.warn_of_unreachable_objective(&setup);
 
     let options = SweepOptions {
@@ -107,79 +97,21 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
 impl Args {
     /// Makes the settings of all variants.
     pub(super) fn resolve(&self, given: &GivenOptions) -> Result<Setup, Failure> {
-        let rates = self.rates.resolve()?;
-        let mut variants = variants::expand(given)?;
-        let has_only_aging_client = variants
-            .iter()
-            .all(|variant| variant.args.run.client.client.ages());
-        for variant in &mut variants {
-            if variant.args.run.commit_intervals.is_fit {
-                let longest = self.longest_fit()?;
-                variant.args.run.commit_intervals.set(longest);
-            }
-            let follows_objective =
-                self.length_follows_objective(variant, given) && !has_only_aging_client;
-            self.limit_length(variant, &rates, follows_objective);
-        }
-        let mut setup = Setup::new(variants, given)?;
-        setup.set_goals(&rates, &self.objective);
-        Ok(setup)
-    }
-
-    /// The longest interval that a fit can choose. Fails if the other options allow no fit.
-    fn longest_fit(&self) -> Result<CommitInterval, Failure> {
-        if self.resume {
+        let setup = self.sweep.resolve(given, self.repeat)?;
+        let is_fitted = setup.on_delta().any(|variant| variant.config.fit.is_some());
+        if is_fitted && self.resume {
             return Err(Failure::usage(
                 "--commit-interval fit may choose another interval each time, so it can't go with \
                  --resume; give the interval of the earlier results",
             ));
         }
-        self.objective.longest_possible_interval().ok_or_else(|| {
-            Failure::usage(
-                "--commit-interval fit needs an objective on latency; give one, such as \
-                 --slo 'p99<1s'",
-            )
-        })
-    }
-
-    /// Whether a run may last as long as its objective needs. Runs that are compared with each
-    /// other, or that pause halfway, keep their fixed default.
-    fn length_follows_objective(&self, variant: &VariantArgs, given: &GivenOptions) -> bool {
-        let is_given = given.origin(Setting::Duration) != OptionOrigin::Default
-            || given.varies(Setting::Duration.flag());
-        let is_repeated = self.repeat > 1;
-        let pauses = variant.args.run.consumer_pause.is_some();
-        self.objective.has_slo_on_latency() && !is_given && !is_repeated && !pauses
-    }
-
-    /// Sets the limit of a run that lasts until its objective is decided.
-    fn limit_length(&self, variant: &mut VariantArgs, rates: &[Rate], follows_objective: bool) {
-        let args = &mut variant.args;
-        let mut limit = MAX_UNTIL_DECIDED;
-        if follows_objective {
-            let spec = args.unchecked_spec(variant.transport);
-            limit = default_limit(&self.objective.all(), rates, &spec);
-            args.run.length = RunLength::Auto {
-                max: limit,
-                follows_objective: true,
-            };
-        }
-        if let Some(&highest) = rates.last() {
-            let within_memory = args.longest_run(highest, limit);
-            args.run.length.limit_auto(within_memory);
-        }
-    }
-
-    /// Fails if the runs of some variant could not meet the objective.
-    fn check_objective(&self, setup: &Setup) -> Result<(), Failure> {
-        let rates = &setup.config().rates;
-        setup.check_each(|variant| self.objective.check(&variant.config.info.spec, rates))
+        Ok(setup)
     }
 
     /// Warns if messages wait longer for their commit than the objective allows. That is not an
     /// error, because a bench that misses its objective must still write results and exit with 4.
     fn warn_of_unreachable_objective(&self, setup: &Setup) {
-        let objective = self.objective.all();
+        let objective = self.sweep.objective.all();
         let mut obstacles = Vec::new();
         for (index, variant) in setup.on_delta().enumerate() {
             if variant.config.fit.is_some() {
@@ -189,7 +121,7 @@ impl Args {
             let required = if index == 0 {
                 &objective
             } else {
-                self.objective.asserted()
+                self.sweep.objective.asserted()
             };
             obstacles.extend(Capacity::check(required, &variant.config.info.spec).err());
         }

@@ -15,7 +15,9 @@ use crate::cli::storage::BackendArg;
 use crate::cli::store_access::traits_of;
 use crate::console::terminal::eprint_warning;
 use crate::cost::Deployment;
-use crate::run::bench::Config;
+use crate::cost::plan::Plan;
+use crate::judge::fit::{Fit, Fitter};
+use crate::run::bench::{Config, duration};
 use crate::spec::TransportKind;
 use crate::spec::assertion::Assertion;
 use crate::spec::prices::PriceFile;
@@ -98,6 +100,33 @@ impl Setup {
         Ok(())
     }
 
+    /// Fails if the runs of some variant could not meet the objective.
+    pub(super) fn check_objective(&self, objective: &ObjectiveArgs) -> Result<(), Failure> {
+        let rates = &self.config().rates;
+        self.check_each(|variant| objective.check(&variant.config.info.spec, rates))
+    }
+
+    /// Calculates what each variant on Delta would send, store and cost.
+    pub(super) fn plans(&self, objective: &[Assertion]) -> Result<Vec<Plan>, Failure> {
+        let rates = &self.config().rates;
+        self.check_each(|variant| duration::check_rates(rates, &variant.config.info.spec))?;
+        let limits: Vec<_> = objective
+            .iter()
+            .filter_map(Assertion::latency_limit)
+            .collect();
+
+        let mut plans = Vec::new();
+        for variant in &self.variants {
+            let info = &variant.config.info;
+            if let Some(table) = info.spec.table() {
+                let records = variant.records()?;
+                let plan = Plan::new(info, table, records.as_ref(), rates, &limits);
+                plans.push(plan.map_err(Failure::usage_from)?);
+            }
+        }
+        Ok(plans)
+    }
+
     pub(super) fn on_delta(&self) -> impl Iterator<Item = &VariantSetup> {
         self.variants
             .iter()
@@ -130,6 +159,25 @@ impl VariantSetup {
             }
             _ => Ok(None),
         }
+    }
+
+    /// Takes the commit interval from the store's model, if it is to be fitted. `without_model`
+    /// decides if there is no model.
+    pub(super) fn calculate_fit(
+        &mut self,
+        without_model: impl Fn(&Fitter) -> Result<Fit, Failure>,
+    ) -> Result<(), Failure> {
+        let Config { info, rates, .. } = &self.config;
+        let (Some(options), Some(fitter)) = (self.config.fit, Fitter::new(info, rates)) else {
+            return Ok(());
+        };
+        let model = info.environment.store_model.as_ref();
+        let fit = match model.and_then(|model| fitter.on_model(model, info)) {
+            Some(fit) => fit,
+            None => without_model(&fitter)?,
+        };
+        self.config = options.apply(&self.config, fit)?;
+        Ok(())
     }
 
     /// Records the prices that a bench would use, without contacting the store. The store is

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::Args as ClapArgs;
+use clap::{ArgMatches, Args as ClapArgs, Command, FromArgMatches};
 
 use super::RunFlags;
 use super::embedded::InjectedBehavior;
@@ -21,7 +21,8 @@ use crate::cli::flags::store_model::{ModelArgs, described};
 use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::{self, TextFiles};
-use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
+use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::{definition, options};
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::cost::add_sampled_compression;
 use crate::judge::shows_dollars;
@@ -30,6 +31,7 @@ use crate::run::bench::{Config, FitOptions, now};
 use crate::spec::info::{
     CompressionEstimates, Deadlines, Environment, PriceBasis, Pricing, RunInfo, RunOrigin,
 };
+use crate::spec::kafka_file::PropertyLine;
 use crate::spec::options::{FormatArgs, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs};
 use crate::spec::prices::StorePrices;
 use crate::spec::setting::{Setting, SettingArg};
@@ -73,7 +75,7 @@ pub(crate) struct SetupArgs {
     #[command(flatten)]
     pub(super) faults: FaultArgs,
 
-    /// Print the command line of each process that is started, and all assumptions of a plan
+    /// Print the command line of each process that is started
     #[arg(long)]
     pub(super) verbose: bool,
 
@@ -120,6 +122,7 @@ fn parse_tag(text: &str) -> Result<(String, String), String> {
 pub(super) struct Inputs {
     texts: TextFiles,
     payloads: BTreeMap<PathBuf, Arc<Rereadable>>,
+    kafka_properties: Option<Vec<PropertyLine>>,
     pub(super) injected: Option<InjectedBehavior>,
     pub(super) warnings: Vec<String>,
 }
@@ -135,6 +138,21 @@ struct OwnMessages {
 }
 
 impl SetupArgs {
+    /// A command with all of these options.
+    pub(super) fn definition() -> Command {
+        Self::augment_args(Command::new("setup"))
+    }
+
+    /// The options in the `matches` of a command. Those that the command lacks get their defaults.
+    pub(super) fn given_in(matches: &ArgMatches) -> Result<Self, Failure> {
+        let parser = Self::definition().mut_args(definition::with_common_settings);
+        let line = options::line_for(&parser, matches);
+        let parsed = parser.try_get_matches_from(line);
+        parsed
+            .and_then(|all| Self::from_arg_matches(&all))
+            .map_err(Failure::usage_from)
+    }
+
     /// Validates the flags of one variant, reads the files that they name, and makes its settings.
     pub(super) fn resolve(
         mut self,
@@ -159,18 +177,7 @@ impl SetupArgs {
         let mut spec = self.spec(transport)?;
         self.message.size().map_err(Failure::usage)?;
 
-        let kafka_linger_ms = match self.transport.kafka.linger_ms() {
-            // Kafka's client reads more spellings, and names its own mistakes.
-            Err(_) if self.transport.has_kafka() => None,
-            linger_ms => linger_ms?,
-        };
-        // A file may be shared with a bench on Kafka, so its properties cause no warning.
-        let is_flag = given.origin(Setting::KafkaConfig) == OptionOrigin::Flag;
-        if is_flag && !self.transport.has_kafka() && self.transport.kafka.has_more_than_linger() {
-            let warning = "Kafka doesn't run, so of --kafka-config only linger.ms counts";
-            inputs.warnings.push(warning.to_owned());
-        }
-
+        let kafka_linger_ms = self.read_kafka_properties(inputs, given)?;
         let table = self.read_schema(&mut inputs.texts)?;
         let OwnMessages {
             source: payload_source,
@@ -283,6 +290,32 @@ impl SetupArgs {
             payload_source,
             prices: price_file,
         })
+    }
+
+    /// Reads `--kafka-properties`, and returns the `linger.ms` that the user has given.
+    fn read_kafka_properties(
+        &mut self,
+        inputs: &mut Inputs,
+        given: &GivenOptions,
+    ) -> Result<Option<f64>, Failure> {
+        let has_kafka = self.transport.has_kafka();
+        let kafka = &mut self.transport.kafka;
+        if inputs.kafka_properties.is_none() {
+            inputs.kafka_properties = Some(kafka.file_properties()?);
+        }
+        kafka.read_properties.clone_from(&inputs.kafka_properties);
+
+        // A file may be shared with a bench on Kafka, so its entries cause no warning.
+        let is_flag = given.has_flag(|name| matches!(name, "kafka-config" | "kafka-properties"));
+        if is_flag && !has_kafka && kafka.has_more_than_linger() {
+            let warning = "Kafka doesn't run, so of its properties only linger.ms counts";
+            inputs.warnings.push(warning.to_owned());
+        }
+        match kafka.linger_ms() {
+            // Kafka's client reads more spellings, and names its own mistakes.
+            Err(_) if has_kafka => Ok(None),
+            linger_ms => linger_ms,
+        }
     }
 
     /// Reads `--schema`, and refuses the options that don't work with rows.

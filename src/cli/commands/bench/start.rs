@@ -286,7 +286,7 @@ impl SetupArgs {
     }
 
     /// The configuration of the store; `None` if the bench uses the embedded store or no store.
-    fn remote_store(&self) -> Result<Option<storage::Config>, Failure> {
+    pub(super) fn remote_store(&self) -> Result<Option<storage::Config>, Failure> {
         if let Some(run) = &self.fleet.run {
             return self.storage.resolve_lake(run).map(Some);
         }

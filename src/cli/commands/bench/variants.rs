@@ -3,8 +3,6 @@
 
 use std::collections::HashMap;
 
-use clap::FromArgMatches;
-
 use super::SetupArgs;
 use crate::base::exit::Failure;
 use crate::cli::declarations::declared;
@@ -73,18 +71,13 @@ pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> 
     let mut variants: Vec<VariantArgs> = Vec::new();
     // The keys are in lower case, since some file systems ignore case.
     let mut by_directory = HashMap::new();
+    let varied = given.varied();
     for combination in &given.combinations {
-        let Some((_, matches)) = combination.matches.subcommand() else {
-            continue;
-        };
-        let args = SetupArgs::from_arg_matches(matches).map_err(Failure::usage_from)?;
+        let args = SetupArgs::given_in(&combination.matches)?;
         for mut next in args.into_variants(&combination.variant) {
             // The options of `--vary` come first, in the user's order.
             next.variant.options.sort_by_key(|option| {
-                let position = given
-                    .varied
-                    .iter()
-                    .position(|&setting| setting == option.setting);
+                let position = varied.iter().position(|&setting| setting == option.setting);
                 position.unwrap_or(usize::MAX)
             });
             let directory = next.variant.directory().to_ascii_lowercase();
@@ -95,7 +88,7 @@ pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> 
             }
         }
     }
-    if !given.varied.is_empty() {
+    if !varied.is_empty() {
         vary::check_count(variants.len())?;
     }
     Ok(variants)

@@ -5,7 +5,7 @@ use tempfile::TempDir;
 
 use crate::cli::Cli;
 use crate::cli::declarations::commands::RUNS;
-use crate::cli::parsing::options::is_switch;
+use crate::cli::parsing::options::{is_switch, variable_of};
 
 /// Each line has an option, its value, and the flags that the option needs to have a meaning.
 const VALUES: &str = "
@@ -17,11 +17,8 @@ range-step 300 --range-start=100 --range-end=400 --range-step=100
 repeat 5
 max-rate 5k
 max-seconds 5m
-commit-intervals 100ms,300ms
 slo p50<3s
 assert max<9s
-baseline DIR/baseline
-fail-on p99>10% --baseline=DIR/baseline
 vary seed=1,2
 duration 50
 producers 3
@@ -90,7 +87,7 @@ stall-timeout-seconds 5
 transport delta,kafka
 kafka-bootstrap 127.0.0.1:9 --transport=delta,kafka
 kafka-topic orders --transport=delta,kafka
-kafka-properties DIR/kafka.properties --transport=delta,kafka
+kafka-properties DIR/kafka.properties --transport=delta,kafka --keys=5000
 kafka-config linger.ms=100 --transport=delta,kafka
 kafka-partitions 60 --keys=5000 --rate=20k
 kafka-replication-factor 2 --transport=delta,kafka
@@ -121,6 +118,10 @@ impl Sample {
 
     pub(super) fn text(&self) -> &str {
         self.value.as_deref().unwrap_or("true")
+    }
+
+    pub(super) fn variable(&self) -> String {
+        variable_of(&self.name)
     }
 
     pub(super) fn entry(&self) -> String {

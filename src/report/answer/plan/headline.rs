@@ -14,15 +14,9 @@ impl PlanAnswer<'_> {
         sentences.extend(self.deciding_forecast().and_then(objective_sentence));
 
         let featured = self.featured();
-        if self.shows_dollars {
-            sentences.push(sentence(&self.qualified(featured.comparison())));
-            let change = featured.other_case().or_else(|| featured.turning_point());
-            sentences.extend(change.as_deref().map(sentence));
-        } else {
-            let requests = featured.rate.requests_in_words();
-            let clause = format!("this topic would take {requests} requests a second");
-            sentences.push(sentence(&self.qualified(clause)));
-        }
+        sentences.push(sentence(&self.qualified(featured.comparison())));
+        let change = featured.other_case().or_else(|| featured.turning_point());
+        sentences.extend(change.as_deref().map(sentence));
         sentences.join(" ")
     }
 

@@ -14,7 +14,6 @@ use super::{Table, Tone};
 use crate::cost::plan::Plan;
 use crate::judge::assessment::Decision;
 use crate::spec::assertion::Assertion;
-use crate::spec::setting::Setting;
 
 pub(crate) use rate::PlannedRate;
 
@@ -24,8 +23,6 @@ pub(crate) struct PlanAnswer<'a> {
     all: Vec<PlannedRate<'a>>,
     /// The highest rate of each variant, best first. The list is never empty.
     pub(crate) ranked: Vec<PlannedRate<'a>>,
-    /// Without dollars, the answer gives only the requests.
-    pub(crate) shows_dollars: bool,
     /// Whether the answer has all of its notes.
     pub(crate) is_verbose: bool,
     /// The settings of a file or a variable that the plan didn't use, as clauses.
@@ -47,7 +44,6 @@ impl<'a> PlanAnswer<'a> {
             forecasts: Forecast::all(plans, objective),
             all,
             ranked,
-            shows_dollars: true,
             is_verbose: false,
             dropped_settings: &[],
         })
@@ -58,9 +54,9 @@ impl<'a> PlanAnswer<'a> {
         self.ranked[0]
     }
 
-    /// Whether the sentences must name their variant. A dry run of both clients plans only one.
+    /// Whether the sentences must name their variant.
     fn has_variants(&self) -> bool {
-        self.plans.len() > 1 || self.plans[0].variant.get(Setting::Client).is_some()
+        self.plans.len() > 1
     }
 
     /// The forecast that decides the mark. Variants get a mark only if even the best isn't viable.
@@ -93,7 +89,6 @@ impl<'a> PlanAnswer<'a> {
 
     pub(crate) fn table(&self) -> Table {
         match self.all.as_slice() {
-            _ if !self.shows_dollars => Table::default(),
             [only] => tables::of_sides(*only),
             all => tables::of_rates(all),
         }

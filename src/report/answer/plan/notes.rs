@@ -19,10 +19,6 @@ impl PlanAnswer<'_> {
     pub(crate) fn remarks(&self) -> Vec<String> {
         let mut remarks = self.conditions();
         remarks.push(self.what_is_untested());
-        if !self.shows_dollars {
-            return remarks;
-        }
-
         if self.is_verbose {
             remarks.extend(self.assumptions());
             remarks.extend(self.alternatives());
@@ -45,11 +41,9 @@ impl PlanAnswer<'_> {
         let mut paragraphs = self.warnings();
         paragraphs.push(sentence(&basis));
         paragraphs.push(sentence(&featured.workload()));
-        if self.shows_dollars {
-            paragraphs.extend(self.costly_checkpoints());
-            paragraphs.extend(self.resources());
-            paragraphs.extend(self.kafka_conditions());
-        }
+        paragraphs.extend(self.costly_checkpoints());
+        paragraphs.extend(self.resources());
+        paragraphs.extend(self.kafka_conditions());
         paragraphs
     }
 
@@ -86,9 +80,7 @@ impl PlanAnswer<'_> {
                 );
                 list.add_about(Some(name.as_str()), clause);
             }
-            if self.shows_dollars
-                && let Some(obstacle) = planned.rate.costs.obstacle()
-            {
+            if let Some(obstacle) = planned.rate.costs.obstacle() {
                 list.add_about(Some(name.as_str()), obstacle_clause(obstacle));
             }
         }
