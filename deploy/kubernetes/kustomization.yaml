@@ -7,7 +7,7 @@ resources: [service-account.yaml, leader.yaml, workers.yaml]
 images:
   - name: s3mq
     newName: registry.example.com/s3mq # Built from the Dockerfile.
-    newTag: 0.3.0
+    newTag: 0.4.0
 
 configMapGenerator:
   - name: s3mq-run
