@@ -12,6 +12,7 @@ use crate::base::input;
 pub(crate) struct PropertyLine {
     pub(crate) property: Property,
     /// The option, the file and the line. Error messages begin with it.
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code))]
     pub(crate) origin: String,
 }
 

@@ -42,19 +42,20 @@ pub(super) fn all() -> Vec<Declaration> {
 }
 
 fn rates() -> Vec<Declaration> {
-    let several = |name, summary| option(name, General, &[SWEEPS]).summary(&[SWEEPS], summary);
-    let range = |name, summary| several(name, summary).replaces(&["rate", "rates"]);
+    // The usage of a bench shows the range, and its `-h` has no room to spare.
+    let range = |name, summary| {
+        option(name, General, &[SWEEPS])
+            .replaces(&["rate", "rates"])
+            .summary(&[PLAN], summary)
+    };
     vec![
         option("rate", General, &[SWEEPS, PRODUCER])
             .replaces(&["rates", "range-start", "range-end", "range-step"])
             .summary(&[SWEEPS], "Messages a second: 500, 20k, 2M")
             .summary(&[PRODUCER], "Messages a second: 500, 20k, or max"),
-        several("rates", "Several rates: 10k,30k,70k").replaces(&[
-            "rate",
-            "range-start",
-            "range-end",
-            "range-step",
-        ]),
+        option("rates", General, &[SWEEPS])
+            .replaces(&["rate", "range-start", "range-end", "range-step"])
+            .summary(&[SWEEPS], "Several rates: 10k,30k,70k"),
         range("range-start", "First rate of a sweep"),
         range("range-end", "Last rate of a sweep"),
         range("range-step", "Step between rates"),
@@ -280,7 +281,7 @@ fn subscription() -> Vec<Declaration> {
             .summary(&[SUBSCRIPTION], "The subscription to move or delete"),
         planned(Setting::SubscriptionType)
             .also(General, &[RECEIVE])
-            .summary(&[BENCH], "exclusive, failover, shared or key_shared"),
+            .summary(&[BENCH], "How its consumers share messages"),
         planned(Setting::AckIntervalMs).also(General, &[RECEIVE]),
         planned(Setting::LeaseSeconds).also(General, &[RECEIVE]),
         planned(Setting::Receivers),

@@ -55,7 +55,7 @@ pub(crate) struct FormatArgs {
     pub data_encoding: DataEncoding,
 
     /// Compression of the data files. In a bench, Kafka's client takes the same codec
-    #[arg(long, setting = Setting::DataCompression, value_enum)]
+    #[arg(long, setting = Setting::DataCompression, value_name = "CODEC", value_enum)]
     pub data_compression: DataCompression,
 }
 

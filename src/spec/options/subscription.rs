@@ -37,7 +37,7 @@ pub(crate) struct SubscriptionArgs {
     names: Vec<SubscriptionName>,
 
     /// How the subscription's messages are divided among its consumers
-    #[arg(long, setting = Setting::SubscriptionType, value_enum)]
+    #[arg(long, setting = Setting::SubscriptionType, value_name = "TYPE", value_enum)]
     subscription_type: SubscriptionType,
 
     /// Message handlers in each consumer process. More than one needs --subscription-type shared or

@@ -199,8 +199,6 @@ pub(crate) enum RunLength {
 }
 
 impl RunLength {
-    pub(crate) const DEFAULT: Self = Self::Fixed(Seconds::whole(300));
-
     pub(crate) fn is_auto(self) -> bool {
         matches!(self, Self::Auto { .. })
     }
