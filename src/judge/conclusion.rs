@@ -50,7 +50,7 @@ pub(crate) struct Conclusion {
     /// The failures of `--fail-on` in the sets that are shown only for comparison.
     pub(crate) reference_regressions: Vec<Regression>,
 
-    /// The choices among variants, or among the candidates of a tuning.
+    /// The choices among variants.
     pub(crate) contests: Vec<Contest>,
     /// The choice among clients and Kafka; `None` unless several of them have run one topic.
     pub(crate) choice: Option<Choice>,
@@ -108,11 +108,9 @@ impl Conclusion {
 
         conclusion.has_delivered_everything = sweeps.iter().all(Sweep::has_delivered_everything);
         conclusion.has_objective = sweeps.iter().any(|sweep| !sweep.objective().is_empty());
-        conclusion.contests = match kind {
-            Kind::Variants => Contest::of_variants(sweeps),
-            Kind::Tuning => Vec::from_iter(Contest::of_tuning(sweeps)),
-            _ => Vec::new(),
-        };
+        if matches!(kind, Kind::Variants) {
+            conclusion.contests = Contest::of_variants(sweeps);
+        }
         conclusion.lead = Lead::new(kind, sweeps, &conclusion.contests);
         if let Some(lead) = conclusion.lead
             && lead.theme == Theme::Usual
@@ -202,14 +200,6 @@ impl Conclusion {
             reason @ Unfinished::Failed { error } => Some(format!("{reason}: {error}")),
             reason => Some(reason.to_string()),
         }
-    }
-
-    /// The index of the sweep that wins the highest rate with a winner.
-    pub(crate) fn winner(&self) -> Option<usize> {
-        self.contests
-            .iter()
-            .rev()
-            .find_map(|contest| contest.winner())
     }
 
     /// The indices of the candidate to take, and of the one for the other case.

@@ -1,6 +1,6 @@
 //! The choice among the alternatives of one workload at one rate. [`Recommendation`] has the rule.
-//! This file says which runs take part, and how sure the result is. Benches and `tune` choose their
-//! winners here, and the exit code asks here whether any alternative passes.
+//! This file says which runs take part, and how sure the result is. Benches choose their winners
+//! here, and the exit code asks here whether any alternative passes.
 
 use std::collections::BTreeSet;
 
@@ -139,12 +139,6 @@ impl Contest {
             }
         }
         contests
-    }
-
-    /// The contest among the candidates of a tuning, which all have the same single rate.
-    pub(super) fn of_tuning(sweeps: &[Sweep]) -> Option<Self> {
-        let all: Vec<_> = (0..sweeps.len()).collect();
-        Self::new(sweeps, &all, sweeps.first()?.first().rate())
     }
 
     /// Returns `None` if no alternative has run this rate.

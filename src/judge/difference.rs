@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 
 use crate::base::units::Rate;
-use crate::cost::expense;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::{Outcome, StepReport};
@@ -64,21 +63,6 @@ impl<'a> Difference<'a> {
     }
 }
 
-/// A candidate of a tuning that passes, and is both clearly faster and cheaper than `sweep`.
-pub(crate) fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a Sweep> {
-    let run = sweep.first();
-    if !run.measured.has_steady_state() {
-        return None;
-    }
-    sweeps.iter().find(|other| {
-        let is_faster = Difference::new(Figure::Percentile(99.0), other, sweep, run.rate())
-            .is_some_and(|difference| difference.is_beyond_noise());
-        is_faster
-            && other.passes_at(run.rate())
-            && expense(&other.first().measured) < expense(&run.measured)
-    })
-}
-
 /// The sweeps that sustain a rate and have a figure there, the lowest value first.
 fn ranked_by<'a>(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Vec<&'a Sweep> {
     let mut values = Vec::new();
@@ -114,18 +98,6 @@ fn is_clearly_below(figure: Figure, low: &Run, high: &Run) -> Option<bool> {
     }
 }
 
-/// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be
-/// chance.
-pub(crate) fn intervals_overlap(a: &Run, b: &Run, percentile: f64) -> bool {
-    let Some(a) = closed_interval_us(&a.measured, percentile) else {
-        return false;
-    };
-    let Some(b) = closed_interval_us(&b.measured, percentile) else {
-        return false;
-    };
-    a.start() <= b.end() && b.start() <= a.end()
-}
-
 /// The confidence interval of a percentile, widened by the uncertainty of the clocks; `None` if its
 /// lower bound is unknown. A missing upper bound is inferred by mirroring the lower bound around the
 /// measured value, on a logarithmic scale. Otherwise a short run's interval would overlap that of
@@ -154,14 +126,11 @@ mod tests {
         let bounded = judged(&with_p99(200, 250, Some(300)), &[]);
         let open = judged(&with_p99(200, 250, None), &[]);
         let slower = judged(&with_p99(290, 330, None), &[]);
+        let much_slower = judged(&with_p99(320, 330, None), &[]);
+        let p99 = Figure::Percentile(99.0);
 
-        assert!(intervals_overlap(&bounded, &slower, 99.0));
-        assert!(intervals_overlap(&slower, &bounded, 99.0));
-        assert!(intervals_overlap(&open, &slower, 99.0));
-        assert!(!intervals_overlap(
-            &open,
-            &judged(&with_p99(320, 330, None), &[]),
-            99.0
-        ));
+        assert_eq!(is_clearly_below(p99, &bounded, &slower), Some(false));
+        assert_eq!(is_clearly_below(p99, &open, &slower), Some(false));
+        assert_eq!(is_clearly_below(p99, &open, &much_slower), Some(true));
     }
 }

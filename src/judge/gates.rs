@@ -87,13 +87,15 @@ impl Experiment {
             "meets the objective"
         };
         match self.record.command {
-            CommandKind::Bench => match Conclusion::of_records([self]).failures.len() {
-                0 => None,
-                count => Some(format!(
-                    "the objective (--slo, --assert) is missed or undecided: {count} of its \
+            CommandKind::Bench | CommandKind::Tune => {
+                match Conclusion::of_records([self]).failures.len() {
+                    0 => None,
+                    count => Some(format!(
+                        "the objective (--slo, --assert) is missed or undecided: {count} of its \
                      checks failed"
-                )),
-            },
+                    )),
+                }
+            }
             CommandKind::Capacity => {
                 let failed = self.gated().find(|planned| {
                     self.judged_sweep_of(planned)
@@ -103,15 +105,6 @@ impl Experiment {
                 Some(format!(
                     "no rate that was tried {goal}; the results are in {}",
                     directory.display()
-                ))
-            }
-            CommandKind::Tune => {
-                let contest = Contest::of_tuning(&Sweep::all_of(self));
-                if contest.is_some_and(|contest| contest.winner().is_some()) {
-                    return None;
-                }
-                Some(format!(
-                    "no commit interval {goal}; try other --commit-intervals"
                 ))
             }
         }

@@ -8,7 +8,7 @@ use crate::judge::compare::Comparison;
 use crate::judge::result_set::Kind;
 use crate::judge::search::Found;
 use crate::judge::sweep::Sweep;
-use crate::results::result::{Outcome, StepReport};
+use crate::results::result::StepReport;
 
 /// The main finding about the runs of a report.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,6 @@ impl Lead {
         let usual = match kind {
             Kind::Sweep => Some(Self::of_sweep(first)),
             Kind::Capacity(found) => Some(Self::of_capacity(first, *found)),
-            Kind::Tuning => Self::of_tuning(sweeps, contests.first()?),
             Kind::Variants => Self::of_variants(sweeps, contests),
             Kind::Runs => Self::of_runs(sweeps),
             Kind::Comparison(comparison) => Self::of_comparison(sweeps, comparison),
@@ -108,34 +107,6 @@ impl Lead {
             };
         }
         Self::of_sweep(sweep)
-    }
-
-    /// Without a winner, the finding is about the candidate that came closest.
-    fn of_tuning(sweeps: &[Sweep], contest: &Contest) -> Option<Self> {
-        if let Some(winner) = contest.winner() {
-            return Some(Self {
-                decision: neutral_without_objective(&sweeps[winner], contest.decision),
-                undecided_reason: contest.undecided_reason,
-                ..Self::about(winner, contest.rate)
-            });
-        }
-        let closest = (0..sweeps.len()).min_by_key(|&index| {
-            let sweep = &sweeps[index];
-            let run = sweep.first();
-            let is_sustained = run.outcome() == Outcome::Sustained;
-            let decides = sweep.decision_up_to(run) == contest.decision;
-            (
-                !decides,
-                !is_sustained,
-                run.measured.p99_us().unwrap_or(u64::MAX),
-            )
-        })?;
-        Some(Self {
-            decision: Some(contest.decision),
-            undecided_reason: contest.undecided_reason,
-            failed_rate: Some(contest.rate),
-            ..Self::about(closest, contest.rate)
-        })
     }
 
     /// Every workload needs a winner at every rate. Returns `None` if all sweeps are Kafka's.
@@ -205,17 +176,12 @@ impl Lead {
     fn of_transports(store: &Sweep, kafka: &Sweep) -> Option<Self> {
         let mut lead = Self::of_sweep(store);
         lead.rate = rate_of_both(store, kafka)?;
-        lead.decision = neutral_without_objective(store, lead.decision?);
+        // Without an objective there is nothing to meet or miss, but a run may still be undecided.
+        if store.objective().is_empty() && lead.decision != Some(Decision::Undecided) {
+            lead.decision = None;
+        }
         Some(lead)
     }
-}
-
-/// Without an objective there is nothing to meet or miss, but a run may still be undecided.
-fn neutral_without_objective(sweep: &Sweep, decision: Decision) -> Option<Decision> {
-    if sweep.objective().is_empty() && decision != Decision::Undecided {
-        return None;
-    }
-    Some(decision)
 }
 
 /// The decision on one workload without an objective. It is undecided if the limit of any

@@ -38,4 +38,3 @@ pub(crate) use result_set::{Kind, ResultSet};
 pub(crate) use run::Run;
 pub(crate) use search::{Found, Search};
 pub(crate) use sweep::Sweep;
-pub(crate) use words::interval_name;

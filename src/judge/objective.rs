@@ -1,6 +1,5 @@
 //! The objective of a run, as it applies to each rate.
 
-use crate::base::units::Seconds;
 use crate::judge::run::Run;
 use crate::spec::assertion::Assertion;
 
@@ -36,17 +35,5 @@ impl Run {
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
         percentiles
-    }
-
-    /// Whether a run of `max_duration` could tell if this run passes. A pass needs an upper
-    /// confidence bound for each percentile of the objective, which may take longer to measure.
-    pub(crate) fn can_be_decided(&self, max_duration: Seconds) -> bool {
-        if self.measured.tentative || !self.assessment.passes() {
-            return true;
-        }
-        self.percentiles()
-            .into_iter()
-            .filter_map(|percentile| self.measured.bounds(percentile))
-            .all(|bounds| bounds.needs_seconds < max_duration.as_f64())
     }
 }

@@ -30,8 +30,6 @@ pub(crate) enum Kind {
     Sweep,
     /// A search for the capacity, with what it found.
     Capacity(Option<Found>),
-    /// The candidates of `tune`, or other runs of one rate that differ only in how they commit.
-    Tuning,
     /// Several runs of the same sweep.
     Runs,
     /// Two sets of runs.
@@ -57,7 +55,6 @@ impl Kind {
     /// The kind of the `sweeps` of one command.
     fn of_command(command: CommandKind, sweeps: &[Sweep]) -> Self {
         match (command, sweeps) {
-            (CommandKind::Tune, _) => Self::Tuning,
             (CommandKind::Capacity, [only]) => Self::Capacity(only.capacity),
             (_, [_]) => Self::Sweep,
             _ if span_variants(sweeps.iter().map(Sweep::info)) => Self::Variants,
@@ -85,8 +82,6 @@ impl Kind {
             Self::Variants
         } else if are_two_transports(sweeps) {
             Self::Transports
-        } else if are_tuning_candidates(sweeps) {
-            Self::Tuning
         } else if is_repeated {
             Self::Runs
         } else {
@@ -104,34 +99,13 @@ fn are_two_transports(sweeps: &[Sweep]) -> bool {
         && is_same_workload(&a.rates[0].info, &b.rates[0].info)
 }
 
-/// Whether the sweeps all ran the same single rate, and differ only in how they commit.
-fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
-    // A tuning chooses the cheapest candidate, which the cost of a client that ages can't tell.
-    if has_aging_client(sweeps) {
-        return false;
-    }
-
-    let intervals: BTreeSet<_> = sweeps
-        .iter()
-        .map(|sweep| sweep.info().commits_name())
-        .collect();
-    let rates: BTreeSet<_> = sweeps
-        .iter()
-        .flat_map(Sweep::runs)
-        .map(|run| run.rate())
-        .collect();
-    rates.len() == 1
-        && intervals.len() == sweeps.len()
-        && have_same_settings(sweeps, Scope::Untuned)
-}
-
-/// Whether the sweeps agree in all settings of `scope`.
-fn have_same_settings(sweeps: &[Sweep], scope: Scope) -> bool {
+/// Whether the sweeps agree in all settings that have an effect on the figures.
+fn have_same_settings(sweeps: &[Sweep]) -> bool {
     let settings: Vec<_> = sweeps
         .iter()
         .map(|sweep| sweep.rates[0].settings())
         .collect();
-    differing_settings(&settings, scope).is_empty()
+    differing_settings(&settings, Scope::Figures).is_empty()
 }
 
 /// Whether the sweeps are repetitions of one bench, which may have several variants. They must be
@@ -141,8 +115,7 @@ fn is_set_of_runs(sweeps: &[Sweep]) -> bool {
     let groups: Vec<_> = sweeps
         .chunk_by(|a, b| !has_variants || a.variant == b.variant)
         .collect();
-    let are_alike = |runs: &&[Sweep]| have_same_settings(runs, Scope::Figures);
-    sweeps.len() > groups.len() && groups.iter().all(are_alike)
+    sweeps.len() > groups.len() && groups.into_iter().all(have_same_settings)
 }
 
 /// Compares two sets of sweeps, if each consists of repeated runs and they have a rate in common.
@@ -223,12 +196,6 @@ impl ResultSet {
         match kind {
             Kind::Transports => arrange_transports(&mut sweeps),
             Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
-            Kind::Tuning => {
-                for sweep in &mut sweeps {
-                    sweep.name = sweep.info().commits_name();
-                    sweep.is_named_by_interval = true;
-                }
-            }
             Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
         }
         if matches!(kind, Kind::Variants | Kind::Transports) && are_candidates(&sweeps) {
@@ -243,7 +210,6 @@ impl ResultSet {
         let is_alone = sweeps.len() == 1;
         for sweep in &mut sweeps {
             sweep.label = match kind {
-                Kind::Tuning => Some(sweep.info().commits_name()),
                 _ if is_alone => None,
                 Kind::Runs => Some(format!("run {}", sweep.name)),
                 _ => Some(sweep.name.clone()),
@@ -264,16 +230,12 @@ impl ResultSet {
     }
 }
 
-fn has_aging_client(sweeps: &[Sweep]) -> bool {
-    sweeps.iter().any(|sweep| sweep.first().measured.ages())
-}
-
 /// Whether a client that ages ran without our own beside it.
 fn has_only_aging_client(sweeps: &[Sweep]) -> bool {
     let has_ours = sweeps
         .iter()
         .any(|sweep| sweep.info().spec.queue().is_some());
-    has_aging_client(sweeps) && !has_ours
+    !has_ours && sweeps.iter().any(|sweep| sweep.first().measured.ages())
 }
 
 fn refuse_cost_of_aging_client(sweeps: &[Sweep]) -> Result<(), ReadError> {
@@ -314,14 +276,13 @@ fn named_sweeps(given: &[PathBuf], sets: &[&[Experiment]]) -> Vec<Vec<Sweep>> {
     named
 }
 
-/// Makes each sweep a family of its own, except that repetitions and the candidates of a tuning
-/// form one.
+/// Makes each sweep a family of its own, except that repetitions form one.
 fn assign_families(sweeps: &mut [Sweep], kind: &Kind) {
     for index in 1..sweeps.len() {
         let previous = &sweeps[index - 1];
         let is_like_previous = match kind {
             Kind::Comparison(_) => previous.series(sweeps) == sweeps[index].series(sweeps),
-            Kind::Tuning | Kind::Runs => true,
+            Kind::Runs => true,
             _ => false,
         };
         sweeps[index].family = if is_like_previous {

@@ -29,8 +29,7 @@ pub(crate) struct Sweep {
     /// The name that repeated runs share: that of the directory that the user gave, or of the
     /// setting in which they differ from other runs.
     pub(crate) set: String,
-    /// The index of the family of sweeps that are alike: the runs of a set, or the candidates of a
-    /// tuning.
+    /// The index of the family of sweeps that are alike, such as the runs of a set.
     pub(crate) family: usize,
     /// The results that an answer shows, lowest rate first; never empty. They include the figures
     /// so far of an interrupted run.

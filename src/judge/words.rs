@@ -122,25 +122,18 @@ impl RunInfo {
     /// Names the commit interval, or what takes its place on Kafka.
     pub(crate) fn interval_name(&self) -> String {
         match self.spec.commit_interval() {
-            Some(interval) => interval_name(interval),
+            Some(CommitInterval::Ms(ms)) => format!("{ms} ms"),
+            Some(CommitInterval::Auto) => "auto".to_owned(),
             None => "Kafka's own batches".to_owned(),
         }
     }
 
-    /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.
+    /// Names the commit settings: `500 ms`, `500 ms with group commit`.
     pub(crate) fn commits_name(&self) -> String {
         let mut name = self.interval_name();
         if self.spec.group_commit() == GroupCommit::On {
             name += " with group commit";
         }
         name
-    }
-}
-
-/// A commit interval with its unit: `500 ms`, `auto`.
-pub(crate) fn interval_name(interval: CommitInterval) -> String {
-    match interval {
-        CommitInterval::Ms(ms) => format!("{ms} ms"),
-        CommitInterval::Auto => "auto".to_owned(),
     }
 }

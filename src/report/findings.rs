@@ -174,23 +174,19 @@ pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
         Kind::SideBySide | Kind::Transports | Kind::Variants
     ) {
         for sweep in &results.sweeps {
-            lines.push(settings_line(&sweep.name, sweep, &results.kind));
+            lines.push(settings_line(&sweep.name, sweep));
         }
     } else {
         let sweeps = &results.sweeps;
         for runs in sweeps.chunk_by(|a, b| a.series(sweeps) == b.series(sweeps)) {
             let first_run = &runs[0];
-            lines.push(settings_line(
-                &first_run.series(sweeps),
-                first_run,
-                &results.kind,
-            ));
+            lines.push(settings_line(&first_run.series(sweeps), first_run));
         }
     }
     lines
 }
 
-fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
+fn settings_line(name: &str, sweep: &Sweep) -> String {
     let info = &sweep.rates[0].info;
     let mut line = format!("{name}: {}", info.environment.store);
     if let Some(server) = &sweep.first().measured.producer.store_server {
@@ -200,7 +196,7 @@ fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
 
     if let Some(kafka) = sweep.info().spec.kafka() {
         line.push_str(&format!(", {}", kafka_settings(kafka)));
-    } else if !matches!(kind, Kind::Tuning) {
+    } else {
         let interval = sweep.info().interval_name();
         line.push_str(&format!(", commit interval: {interval}"));
     }

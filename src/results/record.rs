@@ -26,7 +26,7 @@ pub(crate) struct Record {
     /// The settings of a `--config` file or a variable that the command didn't use, in words.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) dropped_settings: Vec<String>,
-    /// One sweep for each variant and repetition, or for each candidate of `tune`.
+    /// One sweep for each variant and repetition.
     pub(crate) sweeps: Vec<SweepRecord>,
     /// Null if the command is still running, or was killed.
     pub(crate) ending: Option<Ending>,
@@ -92,6 +92,7 @@ pub(crate) enum CommandKind {
     #[default]
     Bench,
     Capacity,
+    // Only releases up to 0.3 had this command.
     Tune,
 }
 

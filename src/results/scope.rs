@@ -4,9 +4,9 @@ use crate::base::measure::Percentiles;
 use crate::base::units::Seconds;
 use crate::spec::info::{Deadlines, RunInfo, RunOrigin};
 use crate::spec::kafka::STICKY_MS;
-use crate::spec::options::{CommitInterval, defaults};
+use crate::spec::options::defaults;
 use crate::spec::workload::Padding;
-use crate::spec::{GroupCommit, RunSpec, Timing};
+use crate::spec::{GroupCommit, RunSpec};
 
 /// What a comparison of settings covers.
 #[derive(Clone, Copy, PartialEq)]
@@ -17,8 +17,6 @@ pub(crate) enum Scope {
     Figures,
     /// Like `Figures`, with the user's tags.
     FiguresAndTags,
-    /// Like `Figures`, without what `tune` varies.
-    Untuned,
 }
 
 impl Scope {
@@ -26,7 +24,7 @@ impl Scope {
     /// setting counts unless it is named here.
     pub(super) fn narrow(self, info: &mut RunInfo) {
         blank_what_never_counts(info);
-        if matches!(self, Self::Figures | Self::Untuned) {
+        if self == Self::Figures {
             info.tags.clear();
         }
         if self == Self::Sweep {
@@ -41,9 +39,6 @@ impl Scope {
             // These change what is reported, but none of the figures.
             info.pricing.broker_usd_per_month = None;
             info.spec.timing.percentiles = Percentiles::default();
-        }
-        if self == Self::Untuned {
-            blank_what_tune_varies(&mut info.spec);
         }
     }
 }
@@ -80,22 +75,6 @@ fn blank_what_never_counts(info: &mut RunInfo) {
         environment.store = environment.store.replace(&source, "");
         faults.file.clear();
         environment.delays.clear();
-    }
-}
-
-/// `tune` varies how producers commit, the settings that follow from that, and the duration,
-/// because the run that confirms an interval is longer.
-fn blank_what_tune_varies(spec: &mut RunSpec) {
-    spec.timing = Timing {
-        timeline_interval: spec.timing.timeline_interval,
-        ..Timing::default()
-    };
-    if let Some(table) = spec.table_mut() {
-        table.commit_interval = CommitInterval::Auto;
-        table.poll_interval_ms = 0.0;
-    }
-    if let Some(queue) = spec.queue_mut() {
-        queue.group_commit = GroupCommit::Off;
     }
 }
 

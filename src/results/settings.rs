@@ -386,9 +386,11 @@ mod tests {
             differs(&faster, Scope::Figures),
             ["autocommit_duration_ms", "keys", "poll_interval_ms"]
         );
-        assert_eq!(differs(&faster, Scope::Untuned), ["keys"]);
         faster.missing.settings.push("keys");
-        assert!(differs(&faster, Scope::Untuned).is_empty());
+        assert_eq!(
+            differs(&faster, Scope::Figures),
+            ["autocommit_duration_ms", "poll_interval_ms"]
+        );
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! `tests/released`.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use object_store::ObjectStoreExt;
 use serde_json::Value;
@@ -155,6 +155,53 @@ fn results_of_a_tuning_of_several_tables_and_with_a_baseline_are_reported_and_co
         comparison.check(comparison.stdout.contains("p50"), name);
     }
     snapshot!(texts);
+}
+
+/// Copies the stored tuning to `target`.
+fn copy_tuning(target: &Path) {
+    let tuning = released("8fa37ef5", "tuning");
+    for name in files_below(&tuning) {
+        let copy = target.join(&name);
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(tuning.join(&name), copy).unwrap();
+    }
+}
+
+#[test]
+fn a_tuning_is_reported_alike_without_its_record() {
+    let with_record = s3mq("report --markdown tuning");
+    copy_tuning(&with_record.path("tuning"));
+    let without_record = s3mq("report --markdown tuning");
+    copy_tuning(&without_record.path("tuning"));
+    fs::remove_file(without_record.path("tuning/bench.record")).unwrap();
+
+    assert_eq!(
+        without_record.run().exits(0).stdout,
+        with_record.run().exits(0).stdout
+    );
+}
+
+#[test]
+fn a_tuning_that_tried_group_commit_has_a_variant_for_each_choice() {
+    let command = s3mq("report --markdown tuning");
+    let tuning = command.path("tuning");
+    copy_tuning(&tuning);
+    fs::rename(tuning.join("300ms"), tuning.join("100ms-group")).unwrap();
+    let record = fs::read_to_string(tuning.join("bench.record")).unwrap();
+    let record = record.replace(r#""300ms""#, r#""100ms-group""#);
+    fs::write(tuning.join("bench.record"), record).unwrap();
+    let file = tuning.join("100ms-group/1000.json");
+    let mut result = json(&file);
+    result["run"]["group_commit"] = true.into();
+    result["run"]["chooses_group_commit"] = false.into();
+    fs::write(&file, result.to_string()).unwrap();
+
+    let report = command.run();
+
+    report.exits(0);
+    for variant in ["100 ms, group-commit=false", "100 ms, group-commit=true"] {
+        report.check(report.stdout.contains(variant), variant);
+    }
 }
 
 #[test]

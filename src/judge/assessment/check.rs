@@ -23,8 +23,6 @@ pub(crate) struct Check {
     pub(crate) decision: Decision,
     /// Why the condition is undecided; `None` if it is met or missed.
     pub(crate) undecided_reason: Option<UndecidedReason>,
-    /// Whether the run had too few messages or commits to decide the condition.
-    pub(super) needs_longer_run: bool,
     pub(super) is_left_open_by_clocks: bool,
 }
 
@@ -72,7 +70,6 @@ impl Check {
             failure,
             decision,
             undecided_reason,
-            needs_longer_run,
             is_left_open_by_clocks,
         }
     }

@@ -135,13 +135,6 @@ impl Assessment {
         self.worst_failure()?.failure_in_words()
     }
 
-    /// Whether the objective is undecided for lack of messages or commits.
-    pub(crate) fn needs_longer_run(&self) -> bool {
-        self.decision() == Decision::Undecided
-            && !self.is_left_open_by_clocks()
-            && self.all_checks().any(|check| check.needs_longer_run)
-    }
-
     /// Whether the objective is undecided because of the hosts' clocks.
     pub(crate) fn is_left_open_by_clocks(&self) -> bool {
         self.decision() == Decision::Undecided

@@ -209,8 +209,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
         let run = random.random_range(0..runs);
 
         let of_compare = |after: &RunSet| limits.map(|limit| fails(&before, after, limit));
-        // Check both the exit condition of a bench, and the condition that `capacity` and `tune`
-        // use.
+        // Check both the exit condition of a bench, and the condition that `capacity` uses.
         let of_objective = |step: &StepReport| {
             assertions
                 .map(|assertion| {

@@ -54,10 +54,6 @@ impl Fit {
         CommitInterval::Ms(self.interval_ms)
     }
 
-    pub(crate) fn interval_times(self, factor: f64) -> CommitInterval {
-        CommitInterval::Ms(rounded_ms(factor * self.seconds()))
-    }
-
     pub(crate) fn seconds(self) -> f64 {
         self.interval_ms as f64 / 1e3
     }

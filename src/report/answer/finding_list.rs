@@ -103,10 +103,6 @@ impl<T: Display + PartialEq> FindingList<T> {
         }
     }
 
-    pub(super) fn clear(&mut self) {
-        self.entries.clear();
-    }
-
     pub(super) fn entries(&self) -> &[Entry<T>] {
         &self.entries
     }

@@ -2,7 +2,7 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! No mark is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
-//! `capacity`, `tune`, `variants`, `transports`, `choice`, `several` and `loss`. `headline` then
+//! `capacity`, `variants`, `transports`, `choice`, `several` and `loss`. `headline` then
 //! builds the headline. `explain` collects the findings about a sweep, and `findings` chooses those
 //! that the short answer shows.
 
@@ -30,7 +30,6 @@ mod sweep;
 mod table;
 mod tone;
 mod transports;
-mod tune;
 mod variants;
 mod verdict;
 mod wording;
@@ -164,7 +163,6 @@ impl ResultSet {
                 Body::of_capacity(&focus, *found)
             }
             (_, Kind::Sweep | Kind::Capacity(_)) => Body::of_rate(&focus, sweep.verdict()),
-            (_, Kind::Tuning) => Body::of_tuning(&focus, sweeps, contests.first()?),
             (_, Kind::Variants) => Body::of_variants(&focus, sweeps, contests),
             (_, Kind::Runs) => Body::of_runs(&focus, sweeps, lead),
             (_, Kind::Comparison(comparison)) => {

@@ -351,7 +351,6 @@ impl<'a> Columns<'a> {
     fn row(&self, sweep: &Sweep, run: &Run) -> Row {
         let mut row = Row::default();
         match self.kind {
-            Kind::Tuning => row.push_optional("commit interval", sweep.label.clone()),
             _ if self.has_candidates => row.push_words("", candidate_name(sweep, run)),
             Kind::Variants => {
                 row.push_variant(&self.varied_settings, &sweep.variant);

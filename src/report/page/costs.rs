@@ -63,7 +63,7 @@ pub(super) fn section(results: &ResultSet) -> Html {
 }
 
 /// A sentence on what the costs of a chart are for.
-pub(super) fn cost_assumptions(sweeps: &[Sweep]) -> Option<String> {
+fn cost_assumptions(sweeps: &[Sweep]) -> Option<String> {
     let runs = sweeps.iter().flat_map(Sweep::runs);
     Some(format!("The {}.", cost_basis(runs)?))
 }

@@ -2,15 +2,14 @@
 
 use super::axis::{Scale, percentile_x};
 use super::candidates::cost_against_latency;
-use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Place, colour};
+use super::chart::{Chart, Line, Place, colour};
 use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
-use super::costs::cost_assumptions;
 use super::curves::{Curves, SOURCE, Series};
-use super::limits::{ShownRates, add_broker_price, cost_limits, latency_limits};
+use super::limits::{ShownRates, latency_limits};
 use super::pins::{PinRequest, add_pin};
 use super::timelines::Timelines;
 use super::variants::latency_over_option;
-use crate::base::amounts::{latency, three_digits};
+use crate::base::amounts::latency;
 use crate::base::units::Rate;
 use crate::judge::choice::Choice;
 use crate::judge::{Kind, ResultSet, Sweep};
@@ -21,7 +20,6 @@ use crate::results::result::Outcome;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum LeadKind {
     OverRates,
-    OverCost,
     ByCandidate,
     ByRun,
     ByVariant,
@@ -34,7 +32,6 @@ impl LeadKind {
         match results.kind {
             _ if all_rates(curves.sweeps).len() > 1 => Self::OverRates,
             _ if results.conclusion.choice.is_some() => Self::ByCandidate,
-            Kind::Tuning => Self::OverCost,
             Kind::Runs | Kind::Comparison(_) => Self::ByRun,
             Kind::Variants => Self::ByVariant,
             _ if is_single_unsteady_run(curves, answer.rate) => Self::OverTime,
@@ -49,7 +46,6 @@ impl LeadKind {
                 let has_choice = results.conclusion.choice.is_some();
                 over_rates(curves, (has_choice || !answer.costs_more()).then_some(rate))
             }
-            Self::OverCost => trade_off(curves, rate, results.conclusion.winner()),
             Self::ByCandidate => {
                 let mut picks = results.conclusion.picks();
                 // The chart has no amounts for another retention or compression.
@@ -126,150 +122,6 @@ fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
         add_pin(&mut chart, curves, request);
     }
     chart
-}
-
-/// One of the commit settings that `s3mq tune` has tried.
-struct Trial<'a> {
-    sweep_index: usize,
-    sweep: &'a Sweep,
-    /// The cost is in dollars a month or, where nobody pays for requests, in requests a second.
-    cost: f64,
-}
-
-impl Trial<'_> {
-    fn place(&self) -> Place {
-        let name = format!(
-            "{} ({})",
-            three_digits(self.cost),
-            self.sweep.info().commits_name()
-        );
-        Place::new(self.cost, &name)
-    }
-}
-
-/// The latency of each commit interval against its cost. `winner` is the index of the chosen sweep.
-fn trade_off(curves: &Curves, rate: Rate, winner: Option<usize>) -> Chart {
-    let sweeps = curves.sweeps;
-    let percentile = curves.main_percentile;
-    let is_priced = has_priced_requests(sweeps);
-    let unit = if is_priced { "$ a month" } else { "requests/s" };
-    let trials = trials_by_cost(sweeps);
-
-    let mut chart = Chart {
-        title: format!("p{percentile} of each commit interval against its cost"),
-        x_name: unit.to_owned(),
-        x_scale: Scale::Log,
-        y_scale: Scale::Log,
-        is_falling: true,
-        places: trials.iter().map(Trial::place).collect(),
-        joins_gaps: true,
-        limits: latency_limits(sweeps, ShownRates::Only(rate)),
-        source: SOURCE.to_owned(),
-        ..Chart::default()
-    };
-    if is_priced {
-        chart.assumptions = cost_assumptions(sweeps);
-        let mut limits = cost_limits(sweeps, ShownRates::Only(rate));
-        add_broker_price(&mut limits, sweeps);
-        for mut limit in limits {
-            limit.is_vertical = true;
-            chart.limits.push(limit);
-        }
-    }
-    add_trial_lines(&mut chart, curves, &trials, rate);
-    add_trial_pins(&mut chart, curves, &trials, rate, winner);
-    chart
-}
-
-fn has_priced_requests(sweeps: &[Sweep]) -> bool {
-    sweeps.iter().all(|sweep| {
-        sweep.first().shows_dollars && sweep.first().measured.cost.requests_usd_per_month > 0.0
-    })
-}
-
-/// A trial for each sweep, with the cheapest first.
-fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
-    let is_priced = has_priced_requests(sweeps);
-    let mut trials = Vec::new();
-    for (sweep_index, sweep) in sweeps.iter().enumerate() {
-        let cost = if is_priced {
-            sweep.first().cost.ranked_usd()
-        } else {
-            sweep.first().load().unwrap_or_default().requests()
-        };
-        trials.push(Trial {
-            sweep_index,
-            sweep,
-            cost,
-        });
-    }
-    trials.sort_by(|a, b| a.cost.total_cmp(&b.cost));
-    trials
-}
-
-/// Adds a line for the trials without group commit, a line for the trials with it, and the floor.
-fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Rate) {
-    for (has_group_commit, suffix) in [(false, ""), (true, " with group commit")] {
-        let is_on_line =
-            |trial: &Trial| trial.sweep.info().spec.expects_group_commit() == has_group_commit;
-        if !trials.iter().any(is_on_line) {
-            continue;
-        }
-        let mut series = Series::default();
-        for trial in trials {
-            if is_on_line(trial) {
-                series.push(curves.main_reading(trial.sweep_index, rate));
-            } else {
-                series.push_gap();
-            }
-        }
-        let name = format!("p{}{suffix}", curves.main_percentile);
-        let mut line = Line::solid(name, FIRST_COLOUR, series.latencies);
-        for (quality, trial) in line.qualities.iter_mut().zip(trials) {
-            if is_on_line(trial) {
-                *quality = curves.quality(trial.sweep_index, rate, curves.main_percentile);
-            }
-        }
-        chart.add_line_with_band(line, series.intervals);
-    }
-
-    let floors = trials
-        .iter()
-        .map(|trial| curves.main_reading(trial.sweep_index, rate).floor_ms)
-        .collect();
-    let floor = Line::dotted("best case".to_owned(), GREY, floors);
-    chart.lines.push(floor);
-}
-
-fn add_trial_pins(
-    chart: &mut Chart,
-    curves: &Curves,
-    trials: &[Trial],
-    rate: Rate,
-    winner: Option<usize>,
-) {
-    for trial in trials {
-        // Two trials with the same commit interval lie close together, so only one gets a label:
-        // the winner, or else the costlier.
-        let twins = trials.iter().filter(|other| {
-            other.sweep.info().spec.commit_interval() == trial.sweep.info().spec.commit_interval()
-        });
-        let labelled = twins
-            .map(|twin| twin.sweep_index)
-            .max_by_key(|&index| winner == Some(index));
-        let label =
-            (labelled == Some(trial.sweep_index)).then(|| trial.sweep.info().commits_name());
-
-        let request = PinRequest {
-            has_cost_axis: true,
-            sweep_index: trial.sweep_index,
-            rate,
-            x: trial.cost,
-            is_chosen: winner == Some(trial.sweep_index),
-            label,
-        };
-        add_pin(chart, curves, request);
-    }
 }
 
 /// The latency of each run, with a line for each set of runs. The reader can thus compare a

@@ -1,7 +1,6 @@
 //! The limits that are drawn across a chart: the objective, and the price of a broker.
 
 use super::chart::Limit;
-use crate::base::amounts::dollars;
 use crate::base::units::Rate;
 use crate::judge::Sweep;
 use crate::spec::assertion::Assertion;
@@ -32,25 +31,6 @@ pub(super) fn latency_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> 
 /// The objective's limits of the cost.
 pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
     objective_limits(sweeps, rates, Assertion::max_usd)
-}
-
-/// Adds the price of the broker to the limits of the cost, if the user gave one.
-pub(super) fn add_broker_price(limits: &mut Vec<Limit>, sweeps: &[Sweep]) {
-    let Some(broker_usd) = sweeps
-        .iter()
-        .find_map(|sweep| sweep.info().pricing.broker_usd_per_month)
-    else {
-        return;
-    };
-    if let Some(equal_limit) = limits.iter_mut().find(|limit| limit.at == broker_usd) {
-        equal_limit.name.push_str(", as the broker");
-    } else {
-        limits.push(Limit {
-            name: format!("broker: {}", dollars(broker_usd)),
-            at: broker_usd,
-            is_vertical: false,
-        });
-    }
 }
 
 /// Builds a threshold line for each distinct assertion in the objectives. `max_of` extracts the

@@ -35,7 +35,6 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Html {
     let kind = match results.kind {
         Kind::Sweep | Kind::Variants => "bench",
         Kind::Capacity(_) => "capacity",
-        Kind::Tuning => "tuning",
         Kind::Runs => "repeated runs",
         Kind::Comparison(_) => "comparison",
         Kind::Transports => "beside Kafka",

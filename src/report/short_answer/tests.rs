@@ -7,6 +7,7 @@ use crate::base::measure::Stage;
 use crate::base::system::machine::MachineLoad;
 use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::fixtures::uncertain_fleet;
+use crate::judge::assessment::UndecidedReason;
 use crate::judge::{Comparison, Found, Kind, ResultSet, Run, RunSet, Sweep};
 use crate::report::markdown;
 use crate::results::RunResult;
@@ -268,12 +269,6 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                         at_least: None,
                     })),
                     vec![sweep(store, "", 100)],
-                ),
-                (
-                    Kind::Tuning,
-                    [("a", 100), ("b", 200), ("c", 500)]
-                        .map(|(name, ms)| one_rate(sweep(store, name, ms)))
-                        .into(),
                 ),
                 (
                     Kind::Runs,
@@ -720,10 +715,10 @@ fn an_interrupted_run_can_be_the_cheapest_once_it_has_outlasted_a_trial() {
             sweep.rates.truncate(1);
         }
 
-        for kind in [Kind::Tuning, Kind::Variants] {
-            let conclusion = ResultSet::concluded(kind, sweeps.clone(), &[]).conclusion;
-            assert_eq!(sweeps[conclusion.winner().unwrap()].name, winner);
-        }
+        let results = ResultSet::concluded(Kind::Variants, sweeps, &[]);
+
+        let chosen = results.conclusion.contests[0].winner().unwrap();
+        assert_eq!(results.sweeps[chosen].name, winner);
     }
 }
 
@@ -815,7 +810,11 @@ fn the_clocks_are_not_blamed_if_a_narrower_interval_would_decide() {
 
     let assessment = crate::fixtures::judged(&step, &["p99<200ms"]).assessment;
 
-    assert!(assessment.needs_longer_run());
+    assert!(!assessment.is_left_open_by_clocks());
+    assert_eq!(
+        assessment.undecided_reason(),
+        Some(UndecidedReason::ShortRun)
+    );
 }
 
 /// The headings of the table of a sweep, in a terminal that is too narrow for any detail.

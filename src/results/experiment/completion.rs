@@ -8,7 +8,7 @@ use std::path::Path;
 use super::Experiment;
 use crate::base::units::Rate;
 use crate::results::files::ownership::SUMMARY;
-use crate::results::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
+use crate::results::record::{Ending, RunRecord, RunState, SweepRecord};
 use crate::results::run_result::{RunResult, read_csv};
 use crate::spec::variant::Variant;
 
@@ -78,11 +78,7 @@ impl Experiment {
                 {
                     continue;
                 }
-                let mut run = sweep.name_of(planned.rate);
-                if self.record.command == CommandKind::Tune {
-                    // All candidates have the same rate.
-                    run += &format!(" in {}", sweep.directory);
-                }
+                let run = sweep.name_of(planned.rate);
                 if planned.state != RunState::Finished {
                     return Some(Unfinished::MissingResult { run });
                 }

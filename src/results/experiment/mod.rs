@@ -8,12 +8,13 @@ mod completion;
 mod find;
 mod guess;
 mod old_topics;
+mod old_tunings;
 mod stored;
 
 use std::path::{Path, PathBuf};
 
 use crate::results::read_error::ReadError;
-use crate::results::record::{Record, SweepRecord};
+use crate::results::record::{CommandKind, Record, SweepRecord};
 use crate::results::run_result::RunResult;
 use crate::results::sweep::StoredSweep;
 
@@ -49,6 +50,9 @@ impl Experiment {
             sweeps.extend(sweep);
         }
         old_topics::restore_topics(&mut sweeps);
+        if record.command == CommandKind::Tune {
+            old_tunings::add_variants(directory, &mut record.sweeps, &mut sweeps);
+        }
         Ok(Self {
             directory: directory.to_owned(),
             notes: find::notes_on_other_sweeps(directory, &record),

@@ -249,7 +249,7 @@ fn an_overloaded_machine_does_not_excuse_the_commit_interval() {
 }
 
 #[test]
-fn a_tuning_neither_rejects_nor_recommends_an_interval_that_missed_under_load() {
+fn a_bench_neither_rejects_nor_recommends_an_interval_that_missed_under_load() {
     let overloaded = Candidate {
         interval_ms: 800,
         p99_ms: 2_000,
@@ -260,16 +260,11 @@ fn a_tuning_neither_rejects_nor_recommends_an_interval_that_missed_under_load() 
         }),
         ..OURS
     };
-    let mut experiment = bench(&[OURS, overloaded]).experiment();
-    experiment.record.command = crate::results::record::CommandKind::Tune;
 
-    let answer = ResultSet::of(&experiment).answer().unwrap();
+    let answer = bench(&[OURS, overloaded]).answer();
 
     assert_eq!(answer.mark(), '?', "{answer}");
-    assert!(
-        answer.headline().contains("commit every 200 ms"),
-        "{answer}"
-    );
+    assert!(answer.headline().contains("200 ms at 10,000/s"), "{answer}");
     assert!(answer.table.rows[1].contains(&"undecided".to_owned()));
     let remark = "800 ms is cheaper, and may meet the objective on a faster machine";
     assert!(answer.to_string().contains(remark), "{answer}");

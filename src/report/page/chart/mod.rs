@@ -63,8 +63,6 @@ pub(super) struct Chart {
     pub(super) is_calculated: bool,
     /// Events on the horizontal axis.
     pub(super) marks: Vec<Mark>,
-    /// Whether lines fall from left to right, so that labels have room on their right.
-    pub(super) is_falling: bool,
     pub(super) limits: Vec<Limit>,
     pub(super) pins: Vec<Pin>,
     /// Whether the values, which must be milliseconds, are written beside their markers in a

@@ -329,8 +329,7 @@ impl<'a> Plot<'a> {
             (Point { x, y: 0.0 }, Point { x, y: 100.0 })
         } else {
             let y = self.y_of(limit.at)?;
-            let x = if self.chart.is_falling { 100.0 } else { 0.0 };
-            (Point { x, y }, Point { x: 100.0 - x, y })
+            (Point { x: 0.0, y }, Point { x: 100.0, y })
         };
         let canvas = self.canvas;
         let name = html! { text y="-6" text-anchor=(text_anchor(start.x)) { (limit.name) } };
@@ -353,23 +352,11 @@ impl<'a> Plot<'a> {
             g.pin.(kind) {
                 (pin.kind.symbol())
                 @if !pin.label.is_empty() {
-                    (with_halo(pin.kind.ink(), &self.pin_label(&pin.label, x)))
+                    (with_halo(pin.kind.ink(), &pin_label(&pin.label, x)))
                 }
             }
         };
         Some(self.canvas.at(Point { x, y }, drawing))
-    }
-
-    /// Draws the label of a highlighted point at `x`, offset so that it doesn't cover the line.
-    fn pin_label(&self, label: &str, x: f64) -> Html {
-        if !self.chart.is_falling {
-            let anchor = if x < NEAR_LEFT_EDGE { "start" } else { "end" };
-            html! { text x="-10" y="-12" text-anchor=(anchor) { (label) } }
-        } else if x < NEAR_RIGHT_EDGE {
-            html! { text x="13" y="-5" { (label) } }
-        } else {
-            html! { text y="24" text-anchor="end" { (label) } }
-        }
     }
 }
 
@@ -412,4 +399,10 @@ fn text_anchor(x: f64) -> &'static str {
     } else {
         "middle"
     }
+}
+
+/// Draws the label of a highlighted point at `x`, offset so that it doesn't cover the line.
+fn pin_label(label: &str, x: f64) -> Html {
+    let anchor = if x < NEAR_LEFT_EDGE { "start" } else { "end" };
+    html! { text x="-10" y="-12" text-anchor=(anchor) { (label) } }
 }

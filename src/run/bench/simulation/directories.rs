@@ -6,14 +6,12 @@ use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::base::exit::Exit;
-use crate::base::units::Seconds;
 use crate::judge::ResultSet;
 use crate::results::files::ownership::{SUMMARY, is_ours, next_invocation, rates_in};
 use crate::results::read_error::ReadError;
 use crate::results::{Experiment, Figures, Finder};
 use crate::run::bench::sweep::SweepOptions;
 use crate::spec::GivenTiming;
-use crate::spec::options::CommitInterval;
 use crate::spec::setting::Setting;
 use crate::spec::variant::VariedOption;
 
@@ -227,31 +225,6 @@ fn a_resumed_sweep_is_reported_and_judged_with_all_of_its_rates() {
         Exit::AssertionFailed
     );
     assert_eq!(reported(directory.path()), ["100", "200", "300"]);
-}
-
-#[test]
-fn a_tuning_counts_only_its_own_candidates_and_keeps_all_other_results() {
-    let directory = tempfile::tempdir().unwrap();
-    let out = directory.path();
-    bench(out, "100", 2);
-
-    for intervals in [[10, 20], [20, 50]].map(|ms| ms.map(CommitInterval::Ms)) {
-        let rate = "100".parse().unwrap();
-        let max = Seconds::whole(1);
-        run_command(
-            CommandKind::Tune,
-            vec![config_in(2030, out, "100")],
-            async |session| tune::run(session, rate, &intervals, max, |_| ()).await,
-        )
-        .unwrap();
-    }
-
-    assert_eq!(counted(out), ["20ms", "50ms"]);
-    assert!(out.join("earlier/2030-01-01T000000Z/2/100.json").exists());
-    assert!(
-        out.join("earlier/2030-01-01T000001Z/10ms/100.json")
-            .exists()
-    );
 }
 
 #[test]
