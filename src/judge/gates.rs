@@ -1,6 +1,5 @@
 //! Decides the exit code of a command that has made all of its runs.
 
-use super::compare::fail_on_message;
 use super::contest::Contest;
 use super::sweep::Sweep;
 use super::variants::one_sweep_for_each;
@@ -48,7 +47,7 @@ impl Experiment {
                 message,
             });
         }
-        match self.regression().or_else(|| self.missed_objective()) {
+        match self.missed_objective() {
             Some(message) => Err(Failure {
                 exit: Exit::AssertionFailed,
                 message,
@@ -74,10 +73,6 @@ impl Experiment {
             .min_by_key(|(_, step)| step.consumer.has_only_duplicates())?;
         let reason = loss_cause(&step.consumer, &step.subscriptions);
         Some(format!("{}: {reason}", sweep.name_of(step.rate)))
-    }
-
-    fn regression(&self) -> Option<String> {
-        fail_on_message(self.record.baseline.as_ref()?.failures())
     }
 
     fn missed_objective(&self) -> Option<String> {

@@ -21,7 +21,7 @@ pub(crate) struct Record {
     pub(crate) objective: Vec<String>,
     /// The conditions of `--assert` alone, which every variant must meet.
     pub(crate) asserted: Vec<String>,
-    /// The comparison with earlier results; null without `--baseline`.
+    /// The comparison of `bench --baseline`, which only releases up to 0.3 had; otherwise null.
     pub(crate) baseline: Option<BaselineRecord>,
     /// The settings of a `--config` file or a variable that the command didn't use, in words.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

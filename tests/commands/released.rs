@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::support::excerpts::grouped;
 use crate::support::harness::{files_below, s3mq};
-use crate::support::releases::{RELEASES, json, released, with_results};
+use crate::support::releases::{RELEASES, copy_results, json, released, with_results};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 use s3mq_queue::storage;
 
@@ -202,6 +202,24 @@ fn a_tuning_that_tried_group_commit_has_a_variant_for_each_choice() {
     for variant in ["100 ms, group-commit=false", "100 ms, group-commit=true"] {
         report.check(report.stdout.contains(variant), variant);
     }
+}
+
+#[test]
+fn a_stored_failure_against_a_baseline_is_still_reported() {
+    let command = s3mq("report --markdown baseline");
+    copy_results("8fa37ef5", "baseline", &command.path("baseline"));
+    let file = command.path("baseline/bench.record");
+    let mut record = json(&file);
+    let failure = "rate 100: 'p50>1%' fails";
+    record["baseline"]["fail_on"] = vec!["p50>1%"].into();
+    record["baseline"]["comparison"]["failures"] = vec![failure].into();
+    fs::write(&file, record.to_string()).unwrap();
+
+    let report = command.run();
+
+    report.exits(0);
+    report.check(report.stdout.starts_with("**✗"), "the mark");
+    report.check(report.stdout.contains("--fail-on: rate 100"), "the failure");
 }
 
 #[test]

@@ -6,7 +6,6 @@ use std::str::FromStr;
 
 use super::samples::{NotComparable, RateRuns, all_sustained, count_sustained};
 use super::{CompareError, Comparison, Finding, Point, RunSet, percent, ranks};
-use crate::base::measure::Percentiles;
 use crate::judge::figure::SENT_NOT_CARRIED;
 use crate::judge::welch::{LEVEL, MIN_RUNS, holm};
 use crate::results::result::Outcome;
@@ -377,13 +376,5 @@ impl Limit {
             return Err(CompareError::CostOfAgingClient(*limit));
         }
         Ok(())
-    }
-
-    /// Whether the limit is for a percentile that isn't among `percentiles`.
-    pub(crate) fn lacks(&self, percentiles: &Percentiles) -> bool {
-        let Figure::Percentile(percentile) = self.figure else {
-            return false;
-        };
-        !percentiles.iter().any(|chosen| chosen == percentile)
     }
 }

@@ -20,7 +20,7 @@ use crate::cost::COMMIT_TOLERANCE;
 use crate::judge::assessment::UndecidedReason;
 use crate::judge::run::Run;
 use crate::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
-use crate::results::record::{ComparedFigure, ComparisonRecord};
+use crate::results::record::ComparedFigure;
 use crate::spec::figure::Figure;
 use point::Point;
 use samples::{NotComparable, RateRuns, all_sustained, count_sustained, geometric_mean};
@@ -211,7 +211,8 @@ impl Comparison {
         Ok(comparison)
     }
 
-    /// The rows as a record stores them. Outputs show them [`ComparedFigure::for_people`].
+    /// The rows in the form in which old records store them. Outputs show them
+    /// [`ComparedFigure::for_people`].
     pub(crate) fn figures(&self) -> Vec<ComparedFigure> {
         let figures = self.rows.iter().map(|row| ComparedFigure {
             variant: row.point.variant.clone(),
@@ -224,17 +225,6 @@ impl Comparison {
             finding: row.finding.to_string(),
         });
         figures.collect()
-    }
-
-    /// What a bench records of the comparison with its baseline.
-    pub(crate) fn to_record(&self) -> ComparisonRecord {
-        ComparisonRecord {
-            verdict: self.verdict_in_record("the baseline", "this bench"),
-            failures: self.failures.clone(),
-            is_left_open_by_clocks: self.is_left_open_by_clocks,
-            notes: self.notes.clone(),
-            figures: self.figures(),
-        }
     }
 
     /// Adds the rows and the notes of one rate.
@@ -350,9 +340,23 @@ impl Comparison {
     /// The findings, with these names for the sets. If the comparison is undecided, the sentence
     /// lacks the reason.
     pub(crate) fn claim(&self, before: &str, after: &str) -> String {
-        match self.undecided_reason() {
-            Some(_) => format!("{after} may differ from {before}."),
-            None => self.verdict_in_record(before, after),
+        if self.undecided_reason().is_some() {
+            return format!("{after} may differ from {before}.");
+        }
+        let changes = self.changes_in_words();
+        if !self.losses.is_empty() {
+            let fault = if self.has_only_duplicates {
+                "duplicated"
+            } else {
+                "lost, duplicated or reordered"
+            };
+            format!("In {after}, messages were {fault}.")
+        } else if !self.failures.is_empty() && !self.has(Finding::Worse) {
+            format!("Compared with {before}, {after} fails a limit.")
+        } else if !changes.is_empty() {
+            format!("Compared with {before}, {after} is {changes}.")
+        } else {
+            format!("No significant difference between {before} and {after}.")
         }
     }
 
@@ -362,29 +366,6 @@ impl Comparison {
         match self.undecided_reason() {
             Some(reason) => reason.qualify(&claim),
             None => claim,
-        }
-    }
-
-    /// The findings in the sentence that a record stores.
-    fn verdict_in_record(&self, before: &str, after: &str) -> String {
-        let changes = self.changes_in_words();
-        if !self.losses.is_empty() {
-            let fault = if self.has_only_duplicates {
-                "duplicated"
-            } else {
-                "lost, duplicated or reordered"
-            };
-            format!("In {after}, messages were {fault}.")
-        } else if self.is_left_open_by_clocks && !self.has(Finding::Worse) {
-            format!("The hosts' clocks are too uncertain to check {after} against {before}.")
-        } else if !self.failures.is_empty() && !self.has(Finding::Worse) {
-            format!("Compared with {before}, {after} fails a limit.")
-        } else if !changes.is_empty() {
-            format!("Compared with {before}, {after} is {changes}.")
-        } else if self.has(Finding::TooFewRuns) {
-            format!("Too few runs to compare {after} with {before}.")
-        } else {
-            format!("No significant difference between {before} and {after}.")
         }
     }
 

@@ -47,15 +47,6 @@ fn expected_sweeps(experiment: &Experiment) -> usize {
 }
 
 impl RunSet {
-    /// Reads the runs in `DIR,DIR,…`: directories with results, or those of `bench --repeat`, which
-    /// have a subdirectory for each run.
-    ///
-    /// # Errors
-    /// If a directory has no results, or they can't be read.
-    pub(crate) fn named(names: &str) -> Result<Self, ReadError> {
-        Self::below(&Self::paths(names))
-    }
-
     /// Splits a list of paths at its commas, unless the whole text names an existing path.
     pub(crate) fn paths(names: &str) -> Vec<PathBuf> {
         if Path::new(names).exists() {
@@ -66,6 +57,9 @@ impl RunSet {
     }
 
     /// Reads the runs in these directories, or in their subdirectories.
+    ///
+    /// # Errors
+    /// If a directory has no results, or they can't be read.
     pub(crate) fn below(given: &[PathBuf]) -> Result<Self, ReadError> {
         let finder = Finder {
             figures: Figures::OnlyFinished,
@@ -81,7 +75,7 @@ impl RunSet {
     ///
     /// # Errors
     /// If a run occurs twice, or runs on Delta and on Kafka would count as repetitions.
-    pub(crate) fn of(experiments: &[Experiment]) -> Result<Self, ReadError> {
+    fn of(experiments: &[Experiment]) -> Result<Self, ReadError> {
         let mut set = Self {
             conclusion: Conclusion::of_records(experiments),
             notes: distinct(experiments.iter().flat_map(Experiment::all_notes)),
@@ -262,36 +256,6 @@ impl RunSet {
     /// each.
     pub(crate) fn differences_from(&self, other: &Self) -> Vec<String> {
         differences(&self.settings(), &other.settings())
-    }
-
-    /// Why this set can't be compared with planned runs of these settings and rates, as far as that
-    /// is known before they are made. `infos` has the settings for each variant.
-    pub(crate) fn differences_from_planned(
-        &self,
-        infos: &[&RunInfo],
-        rates: &[Rate],
-    ) -> Vec<String> {
-        let mut baseline = self.settings();
-        // Planned runs have no `Server` header yet, so the baseline's header isn't compared.
-        for settings in &mut baseline {
-            settings.missing.settings.push("store_server");
-        }
-
-        let planned: Vec<_> = infos.iter().copied().map(Settings::planned).collect();
-        let mut lines = differences(&baseline, &planned);
-        if !rates.iter().any(|rate| self.rates().contains(rate)) {
-            lines.push("they have no rate in common".to_owned());
-        }
-        lines
-    }
-
-    /// A variant of this set that `--fail-on` checks, but that none of the `planned` runs has.
-    pub(crate) fn unplanned_variant(&self, planned: &[&RunInfo]) -> Option<Variant> {
-        let own: Vec<_> = self.runs.iter().flatten().map(|rate| &rate.info).collect();
-        let mut gated = variants_beside(&own, planned)
-            .into_iter()
-            .filter(Variant::is_gated);
-        gated.find(|variant| !planned.iter().any(|info| is_run_of(variant, info)))
     }
 }
 

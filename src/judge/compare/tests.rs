@@ -417,21 +417,24 @@ fn a_limit_that_the_clocks_leave_open_names_a_limit_that_passes() {
         let before = runs_of_a_fleet(1.0);
         let after = runs_of_a_fleet(factor);
 
-        let record = compared(&before, &after, "p99>10%").to_record();
+        let comparison = compared(&before, &after, "p99>10%");
 
-        assert!(record.is_left_open_by_clocks);
-        assert!(!record.verdict.contains("fails"), "{record:?}");
-        assert!(record.failures[0].contains(advised), "{record:?}");
+        assert!(comparison.is_left_open_by_clocks);
+        let verdict = comparison.verdict("the first set", "the second");
+        assert!(!verdict.contains("fails"), "{verdict}");
+        let failure = &comparison.failures[0];
+        assert!(failure.contains(advised), "{failure}");
         assert!(!fails(&before, &after, advised));
     }
 }
 
 #[test]
 fn a_regression_beyond_the_clocks_is_still_a_regression() {
-    let record = compared(&runs_of_a_fleet(1.0), &runs_of_a_fleet(1.4), "p99>10%").to_record();
+    let comparison = compared(&runs_of_a_fleet(1.0), &runs_of_a_fleet(1.4), "p99>10%");
 
-    assert!(!record.is_left_open_by_clocks);
-    assert!(record.failures[0].contains("p99 changed by"), "{record:?}");
+    assert!(!comparison.is_left_open_by_clocks);
+    let failure = &comparison.failures[0];
+    assert!(failure.contains("p99 changed by"), "{failure}");
 }
 
 #[test]
