@@ -1,6 +1,5 @@
 //! The choice among the alternatives of one workload at one rate. [`Recommendation`] has the rule.
-//! This file says which runs take part, and how sure the result is. Benches choose their winners
-//! here, and the exit code asks here whether any alternative passes.
+//! This file says which runs take part, and how sure the result is.
 
 use std::collections::BTreeSet;
 

@@ -1,18 +1,14 @@
-//! Decides the exit code of a command that has made all of its runs.
+//! The checks that the runs of a bench must pass.
 
-use super::contest::Contest;
+use super::assertion::misleading_pass;
+use super::assessment::{Check, Decision};
+use super::conclusion::Conclusion;
+use super::run::Run;
 use super::sweep::Sweep;
-use super::variants::one_sweep_for_each;
-use crate::base::exit::{Exit, Failure};
 use crate::base::units::Rate;
-use crate::judge::assertion::misleading_pass;
-use crate::judge::assessment::{Check, Decision};
-use crate::judge::conclusion::Conclusion;
 use crate::results::experiment::Experiment;
-use crate::results::groups::loss_cause;
 use crate::results::record::{CommandKind, SweepRecord};
-use crate::results::result::StepReport;
-use crate::spec::variant::{Variant, distinct};
+use crate::spec::variant::Variant;
 
 /// A check of one run that the mark depends on.
 #[derive(Clone, Debug)]
@@ -32,154 +28,63 @@ impl GateCheck {
     }
 }
 
-impl Experiment {
-    /// Fails if results are missing, messages were lost, or a gate has failed.
-    pub(crate) fn outcome(&self) -> Result<(), Failure> {
-        if let Some(reason) = self.unfinished() {
-            let directory = self.directory.display();
-            return Err(Failure::runtime(format!(
-                "the results in {directory} are partial, since {reason}; run the command again"
-            )));
-        }
-        if let Some(message) = self.loss() {
-            return Err(Failure {
-                exit: Exit::Lossy,
-                message,
-            });
-        }
-        match self.missed_objective() {
-            Some(message) => Err(Failure {
-                exit: Exit::AssertionFailed,
-                message,
-            }),
-            None => Ok(()),
-        }
-    }
-
-    /// Describes the worst run in which messages were lost, duplicated or reordered.
-    pub(crate) fn loss(&self) -> Option<String> {
-        if let Some(run) = self.lost_runs().into_iter().next() {
-            return Some(run.error);
-        }
-        let mut lossy = Vec::new();
-        for sweep in &self.record.sweeps {
-            let steps = self.finished(sweep).iter().map(|run| &run.result);
-            if let Some(step) = StepReport::worst_lossy(steps) {
-                lossy.push((sweep, step));
-            }
-        }
-        let (sweep, step) = lossy
-            .into_iter()
-            .min_by_key(|(_, step)| step.consumer.has_only_duplicates())?;
-        let reason = loss_cause(&step.consumer, &step.subscriptions);
-        Some(format!("{}: {reason}", sweep.name_of(step.rate)))
-    }
-
-    fn missed_objective(&self) -> Option<String> {
-        let goal = if self.record.objective.is_empty() {
-            "is sustained"
-        } else {
-            "meets the objective"
-        };
-        match self.record.command {
-            CommandKind::Bench | CommandKind::Tune => {
-                match Conclusion::of_records([self]).failures.len() {
-                    0 => None,
-                    count => Some(format!(
-                        "the objective (--slo, --assert) is missed or undecided: {count} of its \
-                     checks failed"
-                    )),
-                }
-            }
-            CommandKind::Capacity => {
-                let failed = self.gated().find(|planned| {
-                    self.judged_sweep_of(planned)
-                        .is_none_or(|sweep| sweep.capacity.is_none())
-                })?;
-                let directory = failed.path_in(&self.directory);
-                Some(format!(
-                    "no rate that was tried {goal}; the results are in {}",
-                    directory.display()
-                ))
-            }
-        }
-    }
-
-    fn judged_sweep_of(&self, planned: &SweepRecord) -> Option<Sweep> {
-        Some(Sweep::of(self.sweep_of(planned)?, &self.record))
-    }
-
-    /// The gated sweeps that have figures.
-    fn gated_sweeps(&self) -> Vec<GatedSweep<'_>> {
-        let mut gated = Vec::new();
-        for planned in self.gated() {
-            if let Some(sweep) = self.judged_sweep_of(planned) {
-                gated.push(GatedSweep { planned, sweep });
-            }
-        }
-        gated
-    }
-
-    fn gated(&self) -> impl Iterator<Item = &SweepRecord> {
-        self.record
-            .sweeps
-            .iter()
-            .filter(|sweep| sweep.variant.is_gated())
-    }
-
-    /// Whether every planned alternative has a result in a contest. A missing one might have won.
-    fn has_all_runs_of(&self, contest: &Contest, gated: &[GatedSweep<'_>]) -> bool {
-        let mut alternatives = distinct(self.gated().map(|planned| &planned.variant));
-        alternatives.retain(|variant| variant.workload() == contest.workload);
-        for reference in gated.iter().filter(|other| !other.sweep.carries_topic()) {
-            alternatives.retain(|&variant| *variant != reference.planned.variant);
-        }
-        contest.entrants.len() >= alternatives.len()
-    }
-}
-
 /// A sweep whose runs decide the exit code.
 struct GatedSweep<'a> {
     planned: &'a SweepRecord,
-    sweep: Sweep,
+    /// Empty if no run has finished.
+    finished: Vec<Run>,
+    /// A sweep without figures counts as carrying it.
+    carries_topic: bool,
+}
+
+fn gated_sweeps(experiment: &Experiment) -> Vec<GatedSweep<'_>> {
+    let mut gated = Vec::new();
+    for planned in experiment.record.gated_sweeps() {
+        let stored = experiment.sweep_of(planned);
+        let sweep = stored.map(|stored| Sweep::of(stored, &experiment.record));
+        gated.push(GatedSweep {
+            planned,
+            carries_topic: sweep.as_ref().is_none_or(Sweep::carries_topic),
+            finished: sweep.map(|sweep| sweep.finished).unwrap_or_default(),
+        });
+    }
+    gated
+}
+
+/// The finished runs of a variant at a rate, one for each repetition.
+fn runs_of<'a>(gated: &'a [GatedSweep], variant: &Variant, rate: Rate) -> Vec<&'a Run> {
+    let mut runs = Vec::new();
+    for sweep in gated {
+        if sweep.planned.variant == *variant {
+            runs.extend(sweep.finished.iter().find(|run| run.rate() == rate));
+        }
+    }
+    runs
+}
+
+/// The planned variants that carry the topic with the workload of `variant`.
+fn alternatives<'a>(gated: &[GatedSweep<'a>], variant: &Variant) -> Vec<&'a Variant> {
+    let mut variants: Vec<_> = gated.iter().map(|sweep| &sweep.planned.variant).collect();
+    variants.retain(|other| other.workload() == variant.workload());
+    for reference in gated.iter().filter(|sweep| !sweep.carries_topic) {
+        variants.retain(|&other| *other != reference.planned.variant);
+    }
+    variants
+}
+
+/// Whether each alternative fails at this rate in some repetition. One that has no run yet might
+/// still pass.
+fn do_all_fail(gated: &[GatedSweep], alternatives: &[&Variant], rate: Rate) -> bool {
+    alternatives.iter().all(|variant| {
+        let runs = runs_of(gated, variant, rate);
+        runs.iter().any(|run| !run.assessment.passes())
+    })
 }
 
 /// The decision on a variant's worst finished run of a rate; `None` if it has no such run.
-fn decision_on(gated: &[GatedSweep<'_>], variant: &Variant, rate: Rate) -> Option<Decision> {
-    let mut decisions = Vec::new();
-    for GatedSweep { planned, sweep } in gated {
-        if planned.variant == *variant
-            && let Some(run) = sweep.finished.iter().find(|run| run.rate() == rate)
-        {
-            decisions.push(run.assessment.decision());
-        }
-    }
-    decisions.into_iter().min()
-}
-
-/// Whether an alternative to `variant` has a better decision at this rate.
-fn has_better_alternative(gated: &[GatedSweep<'_>], variant: &Variant, rate: Rate) -> bool {
-    let own = decision_on(gated, variant, rate);
-    gated
-        .iter()
-        .filter(|other| other.sweep.carries_topic())
-        .map(|other| &other.planned.variant)
-        .filter(|other| other.workload() == variant.workload())
-        .any(|other| decision_on(gated, other, rate) > own)
-}
-
-/// The contests among the finished runs, in which each variant has its worst repetition.
-fn finished_contests(gated: &[GatedSweep<'_>]) -> Vec<Contest> {
-    let mut sweeps = Vec::new();
-    for GatedSweep { planned, sweep } in gated {
-        if !sweep.finished.is_empty() {
-            let mut sweep = sweep.clone();
-            sweep.rates = std::mem::take(&mut sweep.finished);
-            sweep.variant = planned.variant.clone();
-            sweeps.push(sweep);
-        }
-    }
-    Contest::of_variants(&one_sweep_for_each(sweeps))
+fn decision_on(gated: &[GatedSweep], variant: &Variant, rate: Rate) -> Option<Decision> {
+    let runs = runs_of(gated, variant, rate);
+    runs.iter().map(|run| run.assessment.decision()).min()
 }
 
 impl Conclusion {
@@ -190,38 +95,33 @@ impl Conclusion {
         if experiment.record.command != CommandKind::Bench {
             return;
         }
-        let gated = experiment.gated_sweeps();
-        let mut failed = finished_contests(&gated);
-        failed.retain(|contest| {
-            contest.winner().is_none() && experiment.has_all_runs_of(contest, &gated)
-        });
-        self.has_failing_rate |= !failed.is_empty();
-
-        for GatedSweep { planned, sweep } in &gated {
-            let workload = planned.variant.workload();
-            for run in sweep.finished.iter() {
-                let lacks_winner = sweep.carries_topic()
-                    && failed
-                        .iter()
-                        .any(|contest| contest.rate == run.rate() && contest.workload == workload);
+        let gated = gated_sweeps(experiment);
+        for sweep in &gated {
+            let variant = &sweep.planned.variant;
+            let alternatives = alternatives(&gated, variant);
+            for run in &sweep.finished {
+                let rate = run.rate();
+                let lacks_winner = sweep.carries_topic && do_all_fail(&gated, &alternatives, rate);
+                self.has_failing_rate |= lacks_winner;
                 let required = if lacks_winner {
                     &run.objective
                 } else {
                     &run.asserted
                 };
-                let name = planned.name_of(run.rate()) + place;
-                let rate = format!("rate {}", run.rate().grouped());
+                let name = sweep.planned.name_of(rate) + place;
                 if let Some(warning) = misleading_pass(required, run) {
                     self.misleading_passes.push(format!("{name} {warning}"));
                 }
+
                 // `--slo` is undecided while any alternative is, however clearly the others miss.
-                let is_outdone =
-                    lacks_winner && has_better_alternative(&gated, &planned.variant, run.rate());
+                let decision_of = |variant| decision_on(&gated, variant, rate);
+                let best = alternatives.iter().copied().filter_map(decision_of).max();
+                let is_outdone = lacks_winner && best > decision_of(variant);
                 for check in run.assessment.checks_of(required) {
                     let gate = GateCheck {
                         run: name.clone(),
-                        run_in_answer: planned.variant.qualify(&rate) + place,
-                        rate: run.rate(),
+                        run_in_answer: variant.qualify(&format!("rate {}", rate.grouped())) + place,
+                        rate,
                         check: check.clone(),
                     };
                     self.failures.extend(gate.failure());

@@ -74,6 +74,11 @@ impl Record {
         distinct(self.sweeps.iter().map(|sweep| &sweep.variant))
     }
 
+    /// The sweeps that the exit code goes by.
+    pub(crate) fn gated_sweeps(&self) -> impl Iterator<Item = &SweepRecord> {
+        self.sweeps.iter().filter(|sweep| sweep.variant.is_gated())
+    }
+
     pub(crate) fn has_variants(&self) -> bool {
         self.variants().len() > 1
     }

@@ -59,7 +59,7 @@ impl Session {
             return Err(failure);
         }
         recorded.map_err(BenchError::Results)?;
-        experiment.outcome()
+        results.outcome(&experiment)
     }
 }
 

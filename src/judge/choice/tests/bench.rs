@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::base::exit::Failure;
 use crate::base::system::machine::MachineLoad;
 use crate::fixtures::{costing, with_p99};
 use crate::judge::ResultSet;
@@ -64,6 +65,11 @@ pub(super) struct Bench {
 impl Bench {
     pub(super) fn answer(&self) -> Answer {
         ResultSet::of(&self.experiment()).answer().unwrap()
+    }
+
+    pub(super) fn outcome(&self) -> Result<(), Failure> {
+        let experiment = self.experiment();
+        ResultSet::of(&experiment).outcome(&experiment)
     }
 
     pub(super) fn experiment(&self) -> Experiment {

@@ -180,12 +180,12 @@ fn a_library_that_leaves_out_work_is_neither_taken_nor_enough() {
         assert_eq!(answer.mark(), '✗', "{answer}");
         assert!(!answer.headline().contains("Take"), "{answer}");
         assert_eq!(answer.table.rows[1][0], "deltalake, for reference");
-        assert!(bench.experiment().outcome().is_err());
+        assert!(bench.outcome().is_err());
     }
 
     bench.flags.clear();
     assert_opens_with(&bench, "✓ Take deltalake on S3: $200 a month at this pace.");
-    assert!(bench.experiment().outcome().is_ok());
+    assert!(bench.outcome().is_ok());
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn a_miss_on_an_overloaded_machine_leaves_the_choice_open_if_that_run_would_win(
         "? Undecided, since a slow machine may be the limit: Kafka would be the choice if it met \
          the objective.",
     );
-    assert!(would_win.experiment().outcome().is_ok());
+    assert!(would_win.outcome().is_ok());
 
     let dearer = bench(&[ours(20.0), overloaded]);
     assert_opens_with(&dearer, "✓ Take s3mq on S3: $20 a month.");
@@ -244,7 +244,7 @@ fn an_overloaded_machine_does_not_excuse_the_commit_interval() {
         let bench = bench(&[overloaded]);
 
         assert_eq!(bench.answer().mark(), mark);
-        assert!(bench.experiment().outcome().is_err());
+        assert!(bench.outcome().is_err());
     }
 }
 

@@ -209,11 +209,7 @@ fn the_exit_code_says_whether_the_store_carried_the_topic_and_passed() {
     for seed in 0..SEEDS {
         let bench = draw(seed);
 
-        let exit = bench
-            .experiment()
-            .outcome()
-            .err()
-            .map(|failure| failure.exit);
+        let exit = bench.outcome().err().map(|failure| failure.exit);
 
         let mut on_store = bench.candidates.iter().filter(|own| own.client.is_some());
         let is_enough = on_store.any(|&candidate| bench.is_eligible(candidate));
