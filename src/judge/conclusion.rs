@@ -3,17 +3,16 @@
 //! The [`Lead`] says how the runs did. The records can make that worse, and never better. The mark
 //! comes from [`Conclusion::decision`], and the headline from [`Conclusion::statements`].
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::choice::{Choice, are_candidates};
 use super::contest::Contest;
-use super::gates::GateCheck;
+use super::gates::{GateCheck, Gates};
 use super::lead::{Lead, Theme};
 use crate::judge::assessment::{Decision, UndecidedReason};
-use crate::judge::result_set::Kind;
+use crate::judge::kind::Kind;
 use crate::judge::sweep::Sweep;
-use crate::results::experiment::{Experiment, Finder, LostRun, Unfinished, why_no_results};
-use crate::results::read_error::ReadError;
+use crate::results::experiment::{Experiment, LostRun, Unfinished};
 use crate::results::record::BaselineRecord;
 use crate::spec::variant::Variant;
 
@@ -41,7 +40,7 @@ pub(crate) struct Conclusion {
     /// The failed checks of each set that is shown only for comparison, worst first.
     pub(crate) reference_gates: Vec<Vec<GateCheck>>,
     /// Whether some workload of a bench passes with none of its alternatives at some rate.
-    pub(super) has_failing_rate: bool,
+    has_failing_rate: bool,
     has_objective: bool,
     /// A warning for each check that passes although its run isn't sustained.
     pub(crate) misleading_passes: Vec<String>,
@@ -85,7 +84,10 @@ pub(crate) enum Statement<'a> {
 impl Conclusion {
     /// Judges the `sweeps` of a report. `sets` has the experiments of each directory that was given.
     pub(crate) fn new(sets: &[&[Experiment]], kind: &Kind, sweeps: &[Sweep]) -> Self {
-        let mut conclusion = Self::default();
+        let mut conclusion = Self {
+            unfinished: Unfinished::of_all(sets.iter().copied().flatten()),
+            ..Self::default()
+        };
         let has_several = sets.iter().map(|set| set.len()).sum::<usize>() > 1;
         for (index, set) in sets.iter().enumerate() {
             for experiment in *set {
@@ -148,20 +150,7 @@ impl Conclusion {
         }
     }
 
-    /// The part of a conclusion that needs no arranged sweeps: endings, losses and gates.
-    pub(crate) fn of_records<'a>(experiments: impl IntoIterator<Item = &'a Experiment>) -> Self {
-        let experiments: Vec<_> = experiments.into_iter().collect();
-        let mut conclusion = Self::default();
-        for experiment in &experiments {
-            conclusion.add_record(experiment, experiments.len() > 1);
-        }
-        conclusion
-    }
-
     fn add_record(&mut self, experiment: &Experiment, is_one_of_several: bool) {
-        if self.have_all_finished() {
-            self.unfinished = experiment.unfinished().or(self.unfinished.take());
-        }
         self.is_outdated |= experiment.is_outdated;
         self.has_damaged_record |= !experiment.damage.is_empty();
         self.missing_variants.extend(experiment.missing_variants());
@@ -170,16 +159,11 @@ impl Conclusion {
         self.lost_runs.extend(experiment.lost_runs());
         self.baselines.extend(experiment.record.baseline.clone());
 
-        let mut place = String::new();
-        if is_one_of_several {
-            place = format!(" in {}", experiment.directory.display());
-        }
-        self.add_gates(experiment, &place);
-    }
-
-    /// Whether every command has made all its runs, even if results were deleted afterwards.
-    pub(crate) fn have_all_finished(&self) -> bool {
-        matches!(self.unfinished, None | Some(Unfinished::Deleted { .. }))
+        let gates = Gates::check(experiment, is_one_of_several);
+        self.failures.extend(gates.failures);
+        self.gates.extend(gates.unmet);
+        self.has_failing_rate |= gates.has_failing_rate;
+        self.misleading_passes.extend(gates.misleading_passes);
     }
 
     pub(crate) fn is_partial(&self) -> bool {
@@ -189,17 +173,6 @@ impl Conclusion {
     /// Whether the results are known to cover every run that began.
     fn covers_all_runs(&self) -> bool {
         !self.is_partial() && self.lost_runs.is_empty() && !self.has_damaged_record
-    }
-
-    /// Why runs have no results, with the error if there was one; `None` if all runs have results.
-    pub(crate) fn explanation(&self) -> Option<String> {
-        if let Some(run) = self.lost_runs.first() {
-            return Some(format!("messages were lost: {}", run.error));
-        }
-        match self.unfinished.as_ref()? {
-            reason @ Unfinished::Failed { error } => Some(format!("{reason}: {error}")),
-            reason => Some(reason.to_string()),
-        }
     }
 
     /// The indices of the candidate to take, and of the one for the other case.
@@ -321,22 +294,5 @@ impl Conclusion {
             statements.push(Statement::ChecksStillPass);
         }
         statements
-    }
-}
-
-impl Finder {
-    /// Like [`Self::find`], but fails unless some experiment has figures.
-    pub(crate) fn require(&self, directory: &Path) -> Result<Vec<Experiment>, ReadError> {
-        let experiments = self.find(directory)?;
-        if self.has_figures(&experiments) {
-            return Ok(experiments);
-        }
-        match Conclusion::of_records(&experiments).explanation() {
-            Some(reason) => Err(ReadError::NoFinishedRun {
-                directory: directory.to_owned(),
-                reason,
-            }),
-            None => Err(why_no_results(directory)),
-        }
     }
 }

@@ -2,7 +2,6 @@
 
 use super::assertion::misleading_pass;
 use super::assessment::{Check, Decision};
-use super::conclusion::Conclusion;
 use super::run::Run;
 use super::sweep::Sweep;
 use crate::base::units::Rate;
@@ -26,6 +25,19 @@ impl GateCheck {
     pub(crate) fn failure(&self) -> Option<String> {
         Some(format!("{}: {}", self.run, self.check.failure_in_words()?))
     }
+}
+
+/// What the checks of one command have found.
+#[derive(Default)]
+pub(super) struct Gates {
+    /// A line for each check that fails the command.
+    pub(super) failures: Vec<String>,
+    /// The checks that decide the mark, as far as they aren't clearly met.
+    pub(super) unmet: Vec<GateCheck>,
+    /// Whether some workload passes with none of its alternatives at some rate.
+    pub(super) has_failing_rate: bool,
+    /// A warning for each check that passes although its run isn't sustained.
+    pub(super) misleading_passes: Vec<String>,
 }
 
 /// A sweep whose runs decide the exit code.
@@ -87,14 +99,21 @@ fn decision_on(gated: &[GatedSweep], variant: &Variant, rate: Rate) -> Option<De
     runs.iter().map(|run| run.assessment.decision()).min()
 }
 
-impl Conclusion {
+impl Gates {
     /// Checks the runs of a bench. Every run must meet `--assert`. It must also meet `--slo`,
     /// unless an alternative that carries the whole topic does so at the same rate. A search has
-    /// no checks, since it expects some runs to fail. `place` follows the name of each run.
-    pub(super) fn add_gates(&mut self, experiment: &Experiment, place: &str) {
+    /// no checks, since it expects some runs to fail. Among several commands, the name of a
+    /// run includes its directory.
+    pub(super) fn check(experiment: &Experiment, is_one_of_several: bool) -> Self {
+        let mut gates = Self::default();
         if experiment.record.command != CommandKind::Bench {
-            return;
+            return gates;
         }
+        let mut place = String::new();
+        if is_one_of_several {
+            place = format!(" in {}", experiment.directory.display());
+        }
+
         let gated = gated_sweeps(experiment);
         for sweep in &gated {
             let variant = &sweep.planned.variant;
@@ -102,15 +121,15 @@ impl Conclusion {
             for run in &sweep.finished {
                 let rate = run.rate();
                 let lacks_winner = sweep.carries_topic && do_all_fail(&gated, &alternatives, rate);
-                self.has_failing_rate |= lacks_winner;
+                gates.has_failing_rate |= lacks_winner;
                 let required = if lacks_winner {
                     &run.objective
                 } else {
                     &run.asserted
                 };
-                let name = sweep.planned.name_of(rate) + place;
+                let name = sweep.planned.name_of(rate) + &place;
                 if let Some(warning) = misleading_pass(required, run) {
-                    self.misleading_passes.push(format!("{name} {warning}"));
+                    gates.misleading_passes.push(format!("{name} {warning}"));
                 }
 
                 // `--slo` is undecided while any alternative is, however clearly the others miss.
@@ -120,17 +139,19 @@ impl Conclusion {
                 for check in run.assessment.checks_of(required) {
                     let gate = GateCheck {
                         run: name.clone(),
-                        run_in_answer: variant.qualify(&format!("rate {}", rate.grouped())) + place,
+                        run_in_answer: variant.qualify(&format!("rate {}", rate.grouped()))
+                            + &place,
                         rate,
                         check: check.clone(),
                     };
-                    self.failures.extend(gate.failure());
+                    gates.failures.extend(gate.failure());
                     let counts = !is_outdone || run.asserted.contains(&check.condition);
                     if counts && check.decision != Decision::Met {
-                        self.gates.push(gate);
+                        gates.unmet.push(gate);
                     }
                 }
             }
         }
+        gates
     }
 }

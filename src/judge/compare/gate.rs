@@ -87,7 +87,7 @@ impl Comparison {
 
     /// Fails the comparison if new runs are outdated or have no results.
     fn check_all_runs_finished(&mut self, after: &RunSet) {
-        if after.conclusion.is_outdated {
+        if after.records.is_outdated {
             let failure = "the latest bench of the new runs finished no rate; run it again";
             self.failures.push(failure.to_owned());
         } else if after.unfinished > 0 {
@@ -102,12 +102,12 @@ impl Comparison {
     /// Fails the comparison if a new command didn't finish, or may not have. A deleted rate is
     /// accepted here, since it has failed already if the old runs have it.
     fn check_commands_finished(&mut self, after: &RunSet) {
-        if let Some(reason) = &after.conclusion.unfinished
-            && !after.conclusion.have_all_finished()
+        if let Some(reason) = &after.records.unfinished
+            && !reason.is_deletion()
         {
             self.failures
                 .push(format!("the new runs are partial, since {reason}"));
-        } else if after.conclusion.has_damaged_record {
+        } else if after.records.is_damaged {
             self.failures
                 .push("the record of the new runs can't be read".to_owned());
         }

@@ -5,7 +5,6 @@ use super::{RunSet, is_mixed};
 use crate::base::system::machine::MachineLoad;
 use crate::base::units::Rate;
 use crate::judge::currency::is_unpriced;
-use crate::judge::gates::GateCheck;
 use crate::judge::welch::MIN_RUNS;
 use crate::results::result::StepReport;
 use crate::results::settings::later_kafka_defaults;
@@ -19,10 +18,10 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         notes.push(format!("made differently: {}", differences.join("; ")));
     }
     for (name, set) in [("first", before), ("second", after)] {
-        if let Some(reason) = set.conclusion.explanation() {
+        if let Some(reason) = &set.records.why_partial {
             notes.push(format!("the {name} set is partial, since {reason}"));
         }
-        if let Some(failure) = set.conclusion.gates.iter().find_map(GateCheck::failure) {
+        if let Some(failure) = &set.records.failed_check {
             notes.push(format!(
                 "the {name} set has failed its own check: {failure}"
             ));

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use super::point::{is_run_of, variants_beside};
 use super::{Point, is_mixed};
 use crate::base::units::Rate;
-use crate::judge::conclusion::Conclusion;
+use crate::judge::gates::Gates;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
-use crate::results::experiment::{Experiment, Figures, Finder, Unfinished};
+use crate::results::experiment::{Experiment, Figures, Finder, LostRun, Unfinished, why_partial};
 use crate::results::read_error::ReadError;
 use crate::results::result::{Outcome, StepReport};
 use crate::results::scope::Scope;
@@ -24,9 +24,38 @@ pub(crate) struct RunSet {
     pub(super) runs: Vec<Vec<Run>>,
     /// The number of further runs that have no results.
     pub(super) unfinished: usize,
-    pub(super) conclusion: Conclusion,
+    pub(super) records: Records,
     /// Notes on the results that were left out of the set.
     pub(super) notes: Vec<String>,
+}
+
+/// What the records of a set's commands say beyond their results.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Records {
+    pub(super) unfinished: Option<Unfinished>,
+    /// Why runs have no results, in words.
+    pub(super) why_partial: Option<String>,
+    pub(super) is_outdated: bool,
+    pub(super) is_damaged: bool,
+    lost_runs: Vec<LostRun>,
+    /// The first check that fails one of the commands, in words.
+    pub(super) failed_check: Option<String>,
+}
+
+impl Records {
+    fn of(experiments: &[Experiment]) -> Self {
+        let mut checks = experiments
+            .iter()
+            .flat_map(|experiment| Gates::check(experiment, experiments.len() > 1).unmet);
+        Self {
+            unfinished: Unfinished::of_all(experiments),
+            why_partial: why_partial(experiments),
+            is_outdated: experiments.iter().any(|one| one.is_outdated),
+            is_damaged: experiments.iter().any(|one| !one.damage.is_empty()),
+            lost_runs: experiments.iter().flat_map(Experiment::lost_runs).collect(),
+            failed_check: checks.find_map(|check| check.failure()),
+        }
+    }
 }
 
 /// The number of sweeps that should have results. A variant that was deleted as a whole doesn't
@@ -77,7 +106,7 @@ impl RunSet {
     /// If a run occurs twice, or runs on Delta and on Kafka would count as repetitions.
     fn of(experiments: &[Experiment]) -> Result<Self, ReadError> {
         let mut set = Self {
-            conclusion: Conclusion::of_records(experiments),
+            records: Records::of(experiments),
             notes: distinct(experiments.iter().flat_map(Experiment::all_notes)),
             ..Self::default()
         };
@@ -126,7 +155,7 @@ impl RunSet {
 
     /// A warning if a result of this set was deleted.
     pub(crate) fn deletion_warning(&self) -> Option<String> {
-        match &self.conclusion.unfinished {
+        match &self.records.unfinished {
             Some(reason @ Unfinished::Deleted { .. }) => {
                 Some(format!("{reason}, so it isn't compared"))
             }
@@ -196,7 +225,7 @@ impl RunSet {
     /// Whether runs were lossy, but did nothing worse than to duplicate messages.
     pub(super) fn has_only_duplicates(&self) -> bool {
         let worst = StepReport::worst_lossy(self.steps());
-        self.conclusion.lost_runs.is_empty()
+        self.records.lost_runs.is_empty()
             && worst.is_some_and(|step| step.consumer.has_only_duplicates())
     }
 
@@ -207,7 +236,7 @@ impl RunSet {
         } else {
             "lost, duplicated or reordered"
         };
-        let lost_runs = self.conclusion.lost_runs.iter();
+        let lost_runs = self.records.lost_runs.iter();
         let mut lines: Vec<_> = lost_runs.map(|run| run.error.clone()).collect();
         for point in self.points_beside(self) {
             let runs = self.at(&point);

@@ -31,6 +31,38 @@ pub(crate) enum Unfinished {
     },
 }
 
+impl Unfinished {
+    /// The reason of the first command that didn't make all its runs, or else that of the last one
+    /// whose results were deleted.
+    pub(crate) fn of_all<'a>(
+        experiments: impl IntoIterator<Item = &'a Experiment>,
+    ) -> Option<Self> {
+        let mut deleted = None;
+        for reason in experiments.into_iter().filter_map(Experiment::unfinished) {
+            if !reason.is_deletion() {
+                return Some(reason);
+            }
+            deleted = Some(reason);
+        }
+        deleted
+    }
+
+    pub(crate) fn is_deletion(&self) -> bool {
+        matches!(self, Self::Deleted { .. })
+    }
+}
+
+/// Why runs have no results, with the error if there was one; `None` if all runs have results.
+pub(crate) fn why_partial(experiments: &[Experiment]) -> Option<String> {
+    if let Some(run) = experiments.iter().flat_map(Experiment::lost_runs).next() {
+        return Some(format!("messages were lost: {}", run.error));
+    }
+    match &Unfinished::of_all(experiments)? {
+        reason @ Unfinished::Failed { error } => Some(format!("{reason}: {error}")),
+        reason => Some(reason.to_string()),
+    }
+}
+
 /// Formats the reason as a clause.
 impl fmt::Display for Unfinished {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

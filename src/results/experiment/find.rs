@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use super::stored::StoredRecords;
-use super::{Experiment, guess, read_record};
+use super::{Experiment, guess, read_record, why_partial};
 use crate::base::input;
 use crate::results::files::ownership::{RateFile, places_of_sweeps, rates_in};
 use crate::results::read_error::ReadError;
@@ -58,6 +58,21 @@ impl Finder {
         Ok(found)
     }
 
+    /// Like [`Self::find`], but fails unless some experiment has figures.
+    pub(crate) fn require(&self, directory: &Path) -> Result<Vec<Experiment>, ReadError> {
+        let experiments = self.find(directory)?;
+        if self.has_figures(&experiments) {
+            return Ok(experiments);
+        }
+        match why_partial(&experiments) {
+            Some(reason) => Err(ReadError::NoFinishedRun {
+                directory: directory.to_owned(),
+                reason,
+            }),
+            None => Err(why_no_results(directory)),
+        }
+    }
+
     /// The finished command that is recorded in `directory` itself, even if its results are gone.
     fn finished_in(&self, directory: &Path) -> Result<Option<Experiment>, ReadError> {
         match read_record(&directory.join(Record::FILE)) {
@@ -68,7 +83,7 @@ impl Finder {
         }
     }
 
-    pub(crate) fn has_figures(&self, experiments: &[Experiment]) -> bool {
+    fn has_figures(&self, experiments: &[Experiment]) -> bool {
         experiments.iter().any(|found| found.has(self.figures))
     }
 
@@ -161,7 +176,7 @@ pub(super) fn notes_on_other_sweeps(directory: &Path, record: &Record) -> Vec<St
 }
 
 /// The error for a directory in which no results were found.
-pub(crate) fn why_no_results(directory: &Path) -> ReadError {
+fn why_no_results(directory: &Path) -> ReadError {
     if let Err(error) = fs::read_dir(directory) {
         return ReadError::unreadable(directory, error);
     }

@@ -18,8 +18,8 @@ use crate::results::record::{CommandKind, Record, SweepRecord};
 use crate::results::run_result::RunResult;
 use crate::results::sweep::StoredSweep;
 
-pub(crate) use completion::{LostRun, Unfinished};
-pub(crate) use find::{Figures, Finder, why_no_results};
+pub(crate) use completion::{LostRun, Unfinished, why_partial};
+pub(crate) use find::{Figures, Finder};
 pub(crate) use stored::read_record;
 
 pub(crate) struct Experiment {
