@@ -6,23 +6,12 @@ use crate::cost::{
     CostComparison, KafkaCost, KafkaSide, Obstacle, Offer, Price, PricedTraffic, Saving, Stored,
     Traffic, expense,
 };
-use crate::judge::run::Run;
+use crate::judge::run::{KafkaRun, Run};
 use crate::judge::sweep::Sweep;
 use crate::results::cost::Load;
 use crate::results::result::Outcome;
 use crate::results::settings::is_same_workload;
 use crate::spec::setting::Setting;
-
-/// A run on Kafka, with which the store's run of the same rate is compared.
-#[derive(Clone, Debug)]
-pub(crate) struct KafkaRun {
-    pub(crate) rate: Rate,
-    pub(crate) passes: bool,
-    /// An estimate for a rate that isn't sustained is no cost.
-    pub(crate) has_cost: bool,
-    /// `None` if the size of the messages is unknown.
-    pub(crate) side: Option<KafkaSide>,
-}
 
 /// Gives each run on a store the runs of its topic on Kafka, and bills those for that topic.
 pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {

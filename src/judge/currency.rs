@@ -2,7 +2,6 @@
 //! store, so the answer reports the requests and storage that it needs instead.
 
 use crate::cost::KafkaSide;
-use crate::judge::sweep::Sweep;
 use crate::spec::info::{Goals, RunInfo};
 use crate::spec::store::StoreKind;
 
@@ -29,17 +28,6 @@ pub(crate) fn shows_dollars(info: &RunInfo, goals: &Goals) -> bool {
         .iter()
         .any(|limit| limit.max_usd().is_some());
     limits_cost || !is_unpriced(info, None)
-}
-
-/// Reports all sweeps in dollars if any of them uses dollars, so that their costs can be compared.
-pub(crate) fn unify(sweeps: &mut [Sweep]) {
-    let has_dollars = sweeps.iter().map(Sweep::first).any(|run| {
-        let server = run.measured.producer.store_server.as_deref();
-        run.shows_dollars || !is_unpriced(&run.info, server)
-    });
-    for run in sweeps.iter_mut().flat_map(|sweep| &mut sweep.rates) {
-        run.shows_dollars = has_dollars;
-    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::variants::{badness, keep_worse};
 use crate::base::units::Rate;
 use crate::judge::assessment::{Decision, UndecidedReason};
 use crate::judge::compare::Comparison;
-use crate::judge::result_set::Kind;
+use crate::judge::kind::Kind;
 use crate::judge::search::Found;
 use crate::judge::sweep::Sweep;
 use crate::results::result::StepReport;

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use super::assessment::{Assessment, RunVerdict, UndecidedReason};
-use super::costs::KafkaRun;
 use super::currency::shows_dollars;
 use crate::base::units::Rate;
 use crate::cost::{
@@ -51,6 +50,17 @@ pub(crate) struct Run {
     pub(crate) kafka_runs: Vec<KafkaRun>,
     /// Whether the answer gives costs in dollars, and not as requests and storage.
     pub(crate) shows_dollars: bool,
+}
+
+/// A run on Kafka, with which the store's run of the same rate is compared.
+#[derive(Clone, Debug)]
+pub(crate) struct KafkaRun {
+    pub(crate) rate: Rate,
+    pub(crate) passes: bool,
+    /// An estimate for a rate that isn't sustained is no cost.
+    pub(crate) has_cost: bool,
+    /// `None` if the size of the messages is unknown.
+    pub(crate) side: Option<KafkaSide>,
 }
 
 impl Run {

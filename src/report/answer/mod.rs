@@ -36,8 +36,9 @@ mod wording;
 
 use crate::base::units::Rate;
 use crate::judge::assessment::Decision;
+use crate::judge::kind::Kind;
 use crate::judge::lead::{Lead, Theme};
-use crate::judge::result_set::{Kind, ResultSet};
+use crate::judge::result_set::ResultSet;
 use crate::judge::sweep::Sweep;
 use crate::judge::workload::{settings_of_each_system, workload_clause};
 use crate::results::read_error::ReadError;

@@ -36,7 +36,7 @@ impl Body {
 #[cfg(test)]
 mod tests {
     use crate::fixtures::{answer_of, info_with_objective, nothing_measured, sweep_of};
-    use crate::judge::result_set::Kind;
+    use crate::judge::kind::Kind;
     use crate::report::answer::Answer;
     use crate::results::result::{Outcome, StepReport};
     use crate::spec::info::RunInfo;

@@ -85,7 +85,7 @@ mod tests {
     use crate::fixtures::{
         answer_of, costing, info_with_objective, judged, nothing_measured, paused, sweep_of,
     };
-    use crate::judge::result_set::Kind;
+    use crate::judge::kind::Kind;
     use crate::judge::search::{AtLeast, Found};
     use crate::report::answer::Answer;
     use crate::results::result::{Outcome, StepReport};

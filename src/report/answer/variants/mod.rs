@@ -100,7 +100,7 @@ impl Body {
 mod tests {
     use crate::base::units::Rate;
     use crate::fixtures::{answer_of, costing, sweep_of};
-    use crate::judge::result_set::Kind;
+    use crate::judge::kind::Kind;
     use crate::report::answer::Answer;
     use crate::results::result::{Outcome, StepReport};
     use crate::spec::setting::Setting;
