@@ -21,6 +21,7 @@ use crate::spec::client::Client;
 use crate::spec::info::RunInfo;
 use crate::spec::prices::Prices;
 use crate::spec::tests::info_of;
+use crate::spec::variant::VariedOption;
 use crate::spec::workload::Records;
 
 impl Default for Integrity<ProducerEpoch> {
@@ -251,6 +252,13 @@ pub(crate) fn sweep_of<'a>(
     let mut sweep = Sweep::new(runs);
     sweep.name = name.to_owned();
     sweep
+}
+
+/// Makes two sweeps the variants of a bench on a store and on Kafka, in that order.
+pub(crate) fn as_transports(mut sweeps: Vec<Sweep>) -> Vec<Sweep> {
+    sweeps[0].variant.options = vec![VariedOption::transport(TransportKind::Delta)];
+    sweeps[1].variant.options = vec![VariedOption::transport(TransportKind::Kafka)];
+    sweeps
 }
 
 /// The answer for sweeps that have no record.

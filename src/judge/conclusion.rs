@@ -116,7 +116,7 @@ impl Conclusion {
         conclusion.lead = Lead::new(kind, sweeps, &conclusion.contests);
         if let Some(lead) = conclusion.lead
             && lead.theme == Theme::Usual
-            && matches!(kind, Kind::Variants | Kind::Transports)
+            && matches!(kind, Kind::Variants)
             && are_candidates(sweeps)
         {
             // In partial results, a missing run might have won.

@@ -20,9 +20,8 @@ pub(crate) enum Kind {
     Runs,
     /// Two sets of runs.
     Comparison(Comparison),
-    /// The same workload on Delta and on Kafka.
-    Transports,
-    /// The variants of a bench.
+    /// The variants of a bench. The same workload on a store and on Kafka counts as two variants,
+    /// even if two benches have measured it.
     Variants,
     /// Sweeps that differ in any other way, such as in their store.
     SideBySide,
@@ -32,10 +31,7 @@ impl Kind {
     /// Whether the sweeps stand for one bench. The other kinds compare or search, and so expect
     /// some runs to fail.
     pub(crate) fn is_bench(&self) -> bool {
-        matches!(
-            self,
-            Self::Sweep | Self::Runs | Self::Transports | Self::Variants
-        )
+        matches!(self, Self::Sweep | Self::Runs | Self::Variants)
     }
 
     /// The kind of the `sweeps` of one command.
@@ -64,10 +60,9 @@ impl Kind {
         let is_one_bench =
             distinct(sweeps.iter().map(|sweep| Origin::of(sweep.info()).key())).len() == 1;
         let is_repeated = set_sizes.len() == 1 && is_set_of_runs(sweeps);
-        if span_variants(sweeps.iter().map(Sweep::info)) && (is_one_bench || is_repeated) {
+        let has_variants = span_variants(sweeps.iter().map(Sweep::info));
+        if are_two_transports(sweeps) || (has_variants && (is_one_bench || is_repeated)) {
             Self::Variants
-        } else if are_two_transports(sweeps) {
-            Self::Transports
         } else if is_repeated {
             Self::Runs
         } else {
@@ -77,12 +72,12 @@ impl Kind {
 }
 
 /// Whether the sweeps are the same workload on two transports.
-fn are_two_transports(sweeps: &[Sweep]) -> bool {
+pub(super) fn are_two_transports(sweeps: &[Sweep]) -> bool {
     let [a, b] = sweeps else {
         return false;
     };
     a.first().measured.transport != b.first().measured.transport
-        && is_same_workload(&a.rates[0].info, &b.rates[0].info)
+        && is_same_workload(a.info(), b.info())
 }
 
 /// Whether the sweeps agree in all settings that have an effect on the figures.

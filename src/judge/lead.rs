@@ -1,7 +1,7 @@
 //! Chooses the run that an answer is about, and decides how the runs did.
 
 use super::contest::{Contest, by_workload};
-use super::variants::{badness, keep_worse};
+use super::variants::{badness, is_store_beside_kafka, keep_worse};
 use crate::base::units::Rate;
 use crate::judge::assessment::{Decision, UndecidedReason};
 use crate::judge::compare::Comparison;
@@ -48,7 +48,6 @@ impl Lead {
             Kind::Variants => Self::of_variants(sweeps, contests),
             Kind::Runs => Self::of_runs(sweeps),
             Kind::Comparison(comparison) => Self::of_comparison(sweeps, comparison),
-            Kind::Transports => Self::of_transports(first, sweeps.last()?),
             Kind::SideBySide => None,
         };
         Some(usual.unwrap_or_else(|| Self {
@@ -111,6 +110,9 @@ impl Lead {
 
     /// Every workload needs a winner at every rate. Returns `None` if all sweeps are Kafka's.
     fn of_variants(sweeps: &[Sweep], contests: &[Contest]) -> Option<Self> {
+        if is_store_beside_kafka(sweeps) {
+            return Self::beside_kafka(&sweeps[0], &sweeps[1]);
+        }
         let won = contests.iter().filter(|contest| contest.winner().is_some());
         let highest_won = won.max_by_key(|contest| contest.rate);
         let shown = highest_won.or(contests.first())?;
@@ -173,7 +175,7 @@ impl Lead {
     }
 
     /// The decision is about the store's whole sweep, and not about the rate that is compared.
-    fn of_transports(store: &Sweep, kafka: &Sweep) -> Option<Self> {
+    fn beside_kafka(store: &Sweep, kafka: &Sweep) -> Option<Self> {
         let mut lead = Self::of_sweep(store);
         lead.rate = rate_of_both(store, kafka)?;
         // Without an objective there is nothing to meet or miss, but a run may still be undecided.

@@ -7,15 +7,15 @@ use crate::judge::choice::are_candidates;
 use crate::judge::conclusion::Conclusion;
 use crate::judge::costs::pair_with_kafka;
 use crate::judge::currency::is_unpriced;
-use crate::judge::kind::Kind;
+use crate::judge::kind::{Kind, are_two_transports};
 use crate::judge::naming::name_by_settings;
 use crate::judge::sweep::Sweep;
-use crate::judge::variants::{group_by_variant, one_sweep_for_each};
+use crate::judge::variants::{group_by_variant, is_store_beside_kafka, one_sweep_for_each};
 use crate::results::experiment::{Experiment, Figures, Finder};
 use crate::results::read_error::ReadError;
 use crate::spec::assertion::Assertion;
 use crate::spec::setting::Setting;
-use crate::spec::variant::distinct;
+use crate::spec::variant::{VariedOption, distinct};
 
 pub(crate) struct ResultSet {
     pub(crate) sweeps: Vec<Sweep>,
@@ -69,26 +69,21 @@ impl ResultSet {
             .iter()
             .filter(|experiment| experiment.has(Figures::AlsoPartial))
             .collect();
-        let mut kind = match shown.as_slice() {
+        let kind = match shown.as_slice() {
             [only] => Kind::of_command(only.record.command, &sweeps),
             _ => Kind::of_several(&sweeps, &set_sizes),
         };
-        if matches!(kind, Kind::Variants) {
-            sweeps = one_sweep_for_each(sweeps);
-            if sweeps
-                .iter()
-                .all(|sweep| sweep.variant.has_only(Setting::Transport))
-            {
-                kind = Kind::Transports;
+        if matches!(kind, Kind::Variants) && shown.len() > 1 && are_two_transports(&sweeps) {
+            // Separate benches have varied nothing themselves.
+            for sweep in &mut sweeps {
+                let transport = sweep.first().measured.transport;
+                sweep.variant.options = vec![VariedOption::transport(transport)];
             }
         }
         match kind {
-            Kind::Transports => arrange_transports(&mut sweeps),
+            Kind::Variants => sweeps = arranged_variants(sweeps),
             Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
-            Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
-        }
-        if matches!(kind, Kind::Variants | Kind::Transports) && are_candidates(&sweeps) {
-            arrange_candidates(&mut sweeps);
+            Kind::Sweep | Kind::Capacity(_) | Kind::Runs => {}
         }
         assign_families(&mut sweeps, &kind);
         Self::concluded(kind, sweeps, sets)
@@ -193,20 +188,20 @@ fn assign_families(sweeps: &mut [Sweep], kind: &Kind) {
     }
 }
 
-/// Puts the store's sweep before Kafka's, and names each sweep after what carried its messages.
-fn arrange_transports(sweeps: &mut [Sweep]) {
-    let [store, kafka] = sweeps else {
-        return;
-    };
-    if kafka.first().measured.has_store() {
-        std::mem::swap(store, kafka);
+/// One sweep for each variant, under the name that the answer calls it by.
+fn arranged_variants(runs: Vec<Sweep>) -> Vec<Sweep> {
+    let mut sweeps = one_sweep_for_each(runs);
+    if is_store_beside_kafka(&sweeps) {
+        sweeps.sort_by_key(|sweep| !sweep.first().measured.has_store());
+        for sweep in &mut sweeps {
+            let subject = sweep.first().subject();
+            sweep.name = subject.trim_start_matches("the ").to_owned();
+        }
     }
-
-    for sweep in [store, kafka] {
-        let subject = sweep.first().subject();
-        sweep.name = subject.trim_start_matches("the ").to_owned();
-        sweep.is_named_by_interval = false;
+    if are_candidates(&sweeps) {
+        arrange_candidates(&mut sweeps);
     }
+    sweeps
 }
 
 /// Names each sweep after its client or Kafka, followed by what else was varied. All of them show

@@ -37,6 +37,13 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
     sweeps
 }
 
+/// Whether the sweeps are two variants that differ in nothing but their transport. The answer is
+/// then the store's own, with Kafka's figures beside it.
+pub(crate) fn is_store_beside_kafka(sweeps: &[Sweep]) -> bool {
+    let is_transport = |sweep: &Sweep| sweep.variant.has_only(Setting::Transport);
+    matches!(sweeps, [a, b] if is_transport(a) && is_transport(b) && a.variant != b.variant)
+}
+
 /// Adds a rate to `sweep`, unless the sweep has a worse run of that rate.
 pub(super) fn keep_worse(sweep: &mut Sweep, rate: Run) {
     let place = sweep

@@ -169,10 +169,7 @@ pub(super) fn start_row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> R
 /// that are alike.
 pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
     let mut lines = Vec::new();
-    if matches!(
-        results.kind,
-        Kind::SideBySide | Kind::Transports | Kind::Variants
-    ) {
+    if matches!(results.kind, Kind::SideBySide | Kind::Variants) {
         for sweep in &results.sweeps {
             lines.push(settings_line(&sweep.name, sweep));
         }

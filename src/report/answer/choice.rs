@@ -10,10 +10,10 @@ use crate::base::amounts::{dollars_between, listed};
 use crate::cost::{Condition, Pick, Recommendation};
 use crate::judge::assessment::Decision;
 use crate::judge::choice::Choice;
-use crate::judge::kind::Kind;
 use crate::judge::result_set::ResultSet;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
+use crate::judge::variants::is_store_beside_kafka;
 use crate::spec::setting::Setting;
 use crate::spec::variant::distinct;
 
@@ -25,8 +25,8 @@ impl Body {
         let sweeps = &results.sweeps;
         let words = ChoiceWords { choice, sweeps };
         let mut body;
-        if matches!(results.kind, Kind::Transports) {
-            body = Self::of_transports(on_store, sweeps.last()?)?;
+        if is_store_beside_kafka(sweeps) {
+            body = Self::beside_kafka(on_store, &sweeps[1])?;
             body.findings.costs = None;
             // With several rates, that verdict says up to which one each side passes.
             if !words.has_several_rates() {

@@ -164,12 +164,11 @@ impl ResultSet {
                 Body::of_capacity(&focus, *found)
             }
             (_, Kind::Sweep | Kind::Capacity(_)) => Body::of_rate(&focus, sweep.verdict()),
-            (_, Kind::Variants) => Body::of_variants(&focus, sweeps, contests),
+            (_, Kind::Variants) => Body::of_variants(focus, sweeps, contests)?,
             (_, Kind::Runs) => Body::of_runs(&focus, sweeps, lead),
             (_, Kind::Comparison(comparison)) => {
                 Body::of_comparison(sweeps, comparison, lead.rate)?
             }
-            (_, Kind::Transports) => Body::of_transports(focus, sweeps.last()?)?,
         })
     }
 

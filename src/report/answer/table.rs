@@ -12,6 +12,7 @@ use crate::judge::lead::Theme;
 use crate::judge::result_set::ResultSet;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
+use crate::judge::variants::is_store_beside_kafka;
 use crate::report::answer::marks::{marked_latency, marked_requests, range};
 use crate::results::result::{Outcome, StepReport};
 use crate::spec::setting::Setting;
@@ -276,8 +277,9 @@ fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String 
 }
 
 /// The choice of columns for a table of results.
-struct Columns<'a> {
-    kind: &'a Kind,
+struct Columns {
+    /// Whether the rows are named by a column for each varied option.
+    has_option_columns: bool,
     /// Whether the rows are the candidates of a choice.
     has_candidates: bool,
     /// Whether the verdicts may give way in a narrow table, since the objective tells as much.
@@ -299,8 +301,8 @@ struct Columns<'a> {
     deciding_percentile: f64,
 }
 
-impl<'a> Columns<'a> {
-    fn new(results: &'a ResultSet, runs: &[(&'a Sweep, &Run)]) -> Self {
+impl Columns {
+    fn new(results: &ResultSet, runs: &[(&Sweep, &Run)]) -> Self {
         let has_candidates = results.conclusion.choice.is_some();
         let mut rates: Vec<_> = runs.iter().map(|(_, run)| run.rate()).collect();
         rates.dedup();
@@ -327,7 +329,8 @@ impl<'a> Columns<'a> {
             None
         };
         Self {
-            kind: &results.kind,
+            has_option_columns: matches!(results.kind, Kind::Variants)
+                && !is_store_beside_kafka(&results.sweeps),
             has_candidates,
             is_verdict_a_detail: has_candidates
                 && !runs
@@ -351,19 +354,19 @@ impl<'a> Columns<'a> {
 
     fn row(&self, sweep: &Sweep, run: &Run) -> Row {
         let mut row = Row::default();
-        match self.kind {
-            _ if self.has_candidates => row.push_words("", candidate_name(sweep, run)),
-            Kind::Variants => {
-                row.push_variant(&self.varied_settings, &sweep.variant);
-                if self.shows_group_commit {
-                    let is_on = run.has_group_commit();
-                    row.push_optional(
-                        Setting::GroupCommit.flag(),
-                        run.measured.has_store().then(|| is_on.to_string()),
-                    );
-                }
+        if self.has_candidates {
+            row.push_words("", candidate_name(sweep, run));
+        } else if self.has_option_columns {
+            row.push_variant(&self.varied_settings, &sweep.variant);
+            if self.shows_group_commit {
+                let is_on = run.has_group_commit();
+                row.push_optional(
+                    Setting::GroupCommit.flag(),
+                    run.measured.has_store().then(|| is_on.to_string()),
+                );
             }
-            _ => row.push_words("", sweep.label.clone().unwrap_or_default()),
+        } else {
+            row.push_words("", sweep.label.clone().unwrap_or_default());
         }
         if self.has_several_rates {
             row.push_rate(run.rate());

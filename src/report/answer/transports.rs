@@ -1,4 +1,4 @@
-//! The answer that compares a store with Kafka.
+//! The answer of two variants of which one ran on a store and the other on Kafka.
 
 use super::explain::Focus;
 use super::wording::{place_and_duration, verb};
@@ -8,7 +8,7 @@ use crate::judge::sweep::Sweep;
 
 impl Body {
     /// The store's answer, extended with Kafka's results at the same rate.
-    pub(super) fn of_transports(on_store: Focus, kafka: &Sweep) -> Option<Self> {
+    pub(super) fn beside_kafka(on_store: Focus, kafka: &Sweep) -> Option<Self> {
         let store = on_store.sweep;
         let rate = on_store.shown.rate();
         let on_kafka = Focus::on(kafka, kafka.run_at(rate)?);
@@ -83,7 +83,8 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
 mod tests {
     use super::*;
     use crate::fixtures::{
-        answer_of, costing, info_with_objective, judged, nothing_measured, paused, sweep_of,
+        answer_of, as_transports, costing, info_with_objective, judged, nothing_measured, paused,
+        sweep_of,
     };
     use crate::judge::kind::Kind;
     use crate::judge::search::{AtLeast, Found};
@@ -95,7 +96,7 @@ mod tests {
     fn compared(store: &[StepReport], kafka: &[StepReport], info: &RunInfo) -> Answer {
         let sweeps =
             [store, kafka].map(|steps| sweep_of(judged(&steps[0], &[]).label(), steps, info));
-        answer_of(Kind::Transports, sweeps.into())
+        answer_of(Kind::Variants, as_transports(sweeps.into()))
     }
 
     #[test]
@@ -394,7 +395,7 @@ mod tests {
             searched("Kafka", "2k", Some(AtLeast::Undecided)),
         ];
 
-        let said = answer_of(Kind::Transports, sweeps)
+        let said = answer_of(Kind::Variants, as_transports(sweeps))
             .sentences()
             .caveats
             .concat();
@@ -415,7 +416,7 @@ mod tests {
                 searched("Kafka", "900k", at_least),
             ];
 
-            let headline = answer_of(Kind::Transports, sweeps).headline;
+            let headline = answer_of(Kind::Variants, as_transports(sweeps)).headline;
 
             assert_eq!(
                 headline.contains("at least 900,000"),

@@ -12,6 +12,7 @@ use super::variants::latency_over_option;
 use crate::base::amounts::latency;
 use crate::base::units::Rate;
 use crate::judge::choice::Choice;
+use crate::judge::variants::is_store_beside_kafka;
 use crate::judge::{Kind, ResultSet, Sweep};
 use crate::report::answer::Answer;
 use crate::results::result::Outcome;
@@ -33,7 +34,7 @@ impl LeadKind {
             _ if all_rates(curves.sweeps).len() > 1 => Self::OverRates,
             _ if results.conclusion.choice.is_some() => Self::ByCandidate,
             Kind::Runs | Kind::Comparison(_) => Self::ByRun,
-            Kind::Variants => Self::ByVariant,
+            Kind::Variants if !is_store_beside_kafka(curves.sweeps) => Self::ByVariant,
             _ if is_single_unsteady_run(curves, answer.rate) => Self::OverTime,
             _ => Self::ByPercentile,
         }

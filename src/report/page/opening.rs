@@ -37,7 +37,6 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Html {
         Kind::Capacity(_) => "capacity",
         Kind::Runs => "repeated runs",
         Kind::Comparison(_) => "comparison",
-        Kind::Transports => "beside Kafka",
         Kind::SideBySide => "side by side",
     };
     let servers: BTreeSet<_> = results

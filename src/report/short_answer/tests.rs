@@ -6,7 +6,7 @@ use super::*;
 use crate::base::measure::Stage;
 use crate::base::system::machine::MachineLoad;
 use crate::cost::{Deployment, MonthlyCost, Stored};
-use crate::fixtures::uncertain_fleet;
+use crate::fixtures::{as_transports, uncertain_fleet};
 use crate::judge::assessment::UndecidedReason;
 use crate::judge::{Comparison, Found, Kind, ResultSet, Run, RunSet, Sweep};
 use crate::report::markdown;
@@ -275,8 +275,8 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                     ["1", "2", "3"].map(|name| sweep(store, name, 100)).into(),
                 ),
                 (
-                    Kind::Transports,
-                    vec![sweep(store, "MinIO", 100), sweep(kafka, "Kafka", 100)],
+                    Kind::Variants,
+                    as_transports(vec![sweep(store, "MinIO", 100), sweep(kafka, "Kafka", 100)]),
                 ),
                 (
                     Kind::SideBySide,

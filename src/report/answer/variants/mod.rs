@@ -10,6 +10,7 @@ use super::wording::place_and_duration;
 use super::{Body, KeyFigure};
 use crate::judge::contest::Contest;
 use crate::judge::sweep::Sweep;
+use crate::judge::variants::is_store_beside_kafka;
 
 /// With more variants, only the chosen one has key figures. The tables have all variants.
 const MAX_VARIANTS_WITH_FIGURES: usize = 2;
@@ -17,8 +18,15 @@ const MAX_VARIANTS_WITH_FIGURES: usize = 2;
 impl Body {
     /// Says up to which rate each variant is sustained. With an objective, the answer first says
     /// which variants meet it. `chosen` is on the variant that a reader would choose.
-    pub(super) fn of_variants(chosen: &Focus, sweeps: &[Sweep], contests: &[Contest]) -> Self {
-        let mut body = Self::of_each_variant(chosen, sweeps, contests);
+    pub(super) fn of_variants(
+        chosen: Focus,
+        sweeps: &[Sweep],
+        contests: &[Contest],
+    ) -> Option<Self> {
+        if is_store_beside_kafka(sweeps) {
+            return Self::beside_kafka(chosen, &sweeps[1]);
+        }
+        let mut body = Self::of_each_variant(&chosen, sweeps, contests);
         if chosen.shown.objective.is_empty() {
             body.verdict = sustained_clause(sweeps);
         } else {
@@ -31,8 +39,8 @@ impl Body {
         for clause in differences {
             body.findings.details.add(clause);
         }
-        body.compare_costs_of(chosen);
-        body
+        body.compare_costs_of(&chosen);
+        Some(body)
     }
 
     /// The key figures, and the findings about each variant.

@@ -49,7 +49,7 @@ fn taken_by(bench: &Bench) -> Option<Client> {
         sweep_of("the store", [&on_store], &bench.info),
         sweep_of("Kafka", [&on_kafka], &info),
     ];
-    let results = ResultSet::concluded(Kind::Transports, sweeps, &[]);
+    let results = ResultSet::concluded(Kind::Variants, crate::fixtures::as_transports(sweeps), &[]);
     let answer = results.answer().unwrap();
     let choice = results.conclusion.choice.unwrap();
     let Some(recommendation) = choice.recommendation else {
