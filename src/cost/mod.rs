@@ -18,7 +18,7 @@ mod traffic;
 mod workload;
 
 pub(crate) use bill::commits::COMMIT_TOLERANCE;
-pub(crate) use bill::doubt::{BillRange, CostDoubt, FILES_FOR_A_BILL};
+pub(crate) use bill::doubt::{BillRange, FILES_FOR_A_BILL, range_of_thirds};
 pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic, counted_requests_usd, minimum_usd};
 #[cfg(test)]
 pub(crate) use bill::saving::Change;

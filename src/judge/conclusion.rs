@@ -9,7 +9,8 @@ use super::choice::{Choice, are_candidates};
 use super::contest::Contest;
 use super::gates::{GateCheck, Gates};
 use super::lead::{Lead, Theme};
-use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::assessment::Decision;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::kind::Kind;
 use crate::judge::sweep::Sweep;
 use crate::results::experiment::{Experiment, LostRun, Unfinished};
@@ -216,7 +217,7 @@ impl Conclusion {
 
     /// The one reason that the statements give; `None` unless the conclusion is undecided. A choice
     /// has a reason of its own.
-    pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
+    pub(crate) fn undecided_reason(&self) -> Option<DoubtKind> {
         if self.decision() != Some(Decision::Undecided) {
             return None;
         }
@@ -224,7 +225,7 @@ impl Conclusion {
         for statement in self.statements() {
             match statement {
                 Statement::Baseline(baseline) if baseline.is_left_open_by_clocks() => {
-                    reasons.push(UndecidedReason::Clocks);
+                    reasons.push(DoubtKind::Clocks);
                 }
                 Statement::Gate(gate) => reasons.extend(gate.check.undecided_reason),
                 Statement::Lead => reasons.extend(self.lead?.undecided_reason),
@@ -237,7 +238,7 @@ impl Conclusion {
                 .filter_map(|gate| gate.check.undecided_reason),
         );
         if self.has_damaged_record {
-            reasons.push(UndecidedReason::DamagedRecord);
+            reasons.push(DoubtKind::DamagedRecord);
         }
         reasons.first().copied()
     }

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::base::units::Rate;
 use crate::cost::{Bills, Obstacle, Offer, Recommendation};
-use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::assessment::Decision;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::results::result::Outcome;
@@ -33,7 +34,7 @@ pub(crate) struct Contest {
     pub(crate) undecided_rivals: Vec<usize>,
     pub(crate) decision: Decision,
     /// Why the contest is undecided; `None` if it is decided.
-    pub(crate) undecided_reason: Option<UndecidedReason>,
+    pub(crate) undecided_reason: Option<DoubtKind>,
     /// Whether the answer's mark depends on this rate. A rate without a winner counts only if the
     /// objective requires sustained rates, as `--slo` does.
     pub(crate) counts_for_mark: bool,
@@ -51,7 +52,7 @@ impl Entrant<'_> {
         self.run.assessment.decision()
     }
 
-    fn undecided_reason(&self) -> Option<UndecidedReason> {
+    fn undecided_reason(&self) -> Option<DoubtKind> {
         self.run.assessment.undecided_reason()
     }
 
@@ -172,7 +173,7 @@ impl Contest {
             contest.award(recommendation, &offers, &entrants);
         } else if entrants.len() < alternatives.len() {
             contest.decision = Decision::Undecided;
-            contest.undecided_reason = Some(UndecidedReason::FewRuns);
+            contest.undecided_reason = Some(DoubtKind::FewRuns);
         }
         Some(contest)
     }
@@ -210,7 +211,7 @@ impl Contest {
             let is_rough = rival.run.assessment.passes() && !rival.run.measured.has_steady_state();
             if is_rough && picks.iter().any(|pick| rival.commits_less_than(pick)) {
                 self.rough_rival.get_or_insert(id);
-                self.leave_open(Some(UndecidedReason::ShortRun));
+                self.leave_open(Some(DoubtKind::TooShort));
             }
             if rival.decision() == Decision::Undecided
                 && offers.iter().all(|offer| offer.id != id)
@@ -221,12 +222,12 @@ impl Contest {
             }
         }
         if Recommendation::new(offers, Bills::Possible).is_some_and(|other| other.ids() != ids) {
-            self.leave_open(Some(UndecidedReason::CloseCosts));
+            self.leave_open(Some(DoubtKind::CloseCosts));
         }
     }
 
     /// The first reason counts.
-    fn leave_open(&mut self, reason: Option<UndecidedReason>) {
+    fn leave_open(&mut self, reason: Option<DoubtKind>) {
         self.decision = Decision::Undecided;
         self.undecided_reason = self.undecided_reason.or(reason);
     }

@@ -3,8 +3,9 @@
 use super::contest::{Contest, by_workload};
 use super::variants::{badness, is_store_beside_kafka, keep_worse};
 use crate::base::units::Rate;
-use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::assessment::Decision;
 use crate::judge::compare::Comparison;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::kind::Kind;
 use crate::judge::search::Found;
 use crate::judge::sweep::Sweep;
@@ -17,7 +18,7 @@ pub(crate) struct Lead {
     /// Whether the runs meet the objective; `None` if they are only described or ranked.
     pub(crate) decision: Option<Decision>,
     /// Why the runs leave that decision open, if they do.
-    pub(crate) undecided_reason: Option<UndecidedReason>,
+    pub(crate) undecided_reason: Option<DoubtKind>,
     /// The index of the sweep whose figures the answer shows.
     pub(crate) sweep: usize,
     pub(crate) rate: Rate,

@@ -10,6 +10,7 @@ pub(crate) mod contest;
 pub(crate) mod costs;
 pub(crate) mod currency;
 pub(crate) mod difference;
+pub(crate) mod doubt;
 mod exit;
 pub(crate) mod figure;
 pub(crate) mod fit;

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use super::assessment::{Assessment, RunVerdict, UndecidedReason};
+use super::assessment::{Assessment, RunVerdict};
 use super::currency::shows_dollars;
+use super::doubt::DoubtKind;
 use crate::base::units::Rate;
 use crate::cost::{
     Deployment, KafkaSide, MonthlyCost, Tariff, add_unmeasured_costs, bill_counted_traffic,
@@ -174,8 +175,8 @@ impl Run {
             return format!("{word} (partial, {:.0} s)", producer.sending_seconds);
         }
         match self.verdict {
-            RunVerdict::Undecided(UndecidedReason::Throttled) => format!("{word} (throttled)"),
-            RunVerdict::Undecided(UndecidedReason::SlowMachine) => format!("{word} (slow machine)"),
+            RunVerdict::Undecided(DoubtKind::Kafka) => format!("{word} (throttled)"),
+            RunVerdict::Undecided(DoubtKind::Machine) => format!("{word} (slow machine)"),
             RunVerdict::Undecided(_) => format!("{word} (too short)"),
             _ => word.to_owned(),
         }

@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use crate::base::amounts::significant;
 use crate::base::units::Rate;
+use crate::judge::doubt::AtLeast;
 use crate::judge::run::Run;
 use crate::results::attempt::Attempt;
 
@@ -81,18 +82,6 @@ pub(crate) struct Found {
     /// Why the capacity may be higher than `rate`. `None` if the search has shown that the
     /// transport carries no more, or if `rate` may be too high.
     pub(crate) at_least: Option<AtLeast>,
-}
-
-/// Why the capacity may be higher than the rate that was found.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, strum::Display, strum::IntoStaticStr)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum AtLeast {
-    #[strum(to_string = "no higher rate was tried")]
-    Untried,
-    #[strum(to_string = "the search ended before a higher rate was decided")]
-    Undecided,
-    #[strum(to_string = "beyond it, s3mq's client or its machine may be the limit")]
-    HeldBack,
 }
 
 impl Attempt {

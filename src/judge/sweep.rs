@@ -5,7 +5,8 @@
 use std::path::PathBuf;
 
 use crate::base::units::Rate;
-use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::assessment::Decision;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::run::Run;
 use crate::judge::search::{Found, Search};
 use crate::results::experiment::Experiment;
@@ -204,7 +205,7 @@ impl Sweep {
     }
 
     /// Why the highest undecided run up to this rate is undecided; `None` if there is no such run.
-    pub(crate) fn undecided_reason_up_to(&self, rate: Rate) -> Option<UndecidedReason> {
+    pub(crate) fn undecided_reason_up_to(&self, rate: Rate) -> Option<DoubtKind> {
         let runs = self.runs().filter(|run| run.rate() <= rate);
         runs.filter_map(|run| run.assessment.undecided_reason())
             .last()

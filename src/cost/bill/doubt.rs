@@ -22,26 +22,27 @@ const STEADY_TOLERANCE: f64 = 0.08;
 /// change of the store, the overall bill lies between the two, and can be near enough to both.
 const MAX_RATIO_OF_THIRDS: f64 = 1.1;
 
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum CostDoubt {
-    TooShort,
-    /// The cost varied during the run. Older results don't have the range of its thirds.
-    Uneven(Option<BillRange>),
-    FewerCommits(FewerCommits),
+/// The ways in which a run differs from the long and steady one that a month's bill assumes. A bill
+/// without requests has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct BillFlaws {
+    pub(crate) fewer_commits: Option<FewerCommits>,
+    pub(crate) is_short: bool,
+    /// Whether the cost varied during a run that was long enough.
+    pub(crate) is_uneven: bool,
 }
 
-pub(super) fn cost_doubts(step: &StepReport) -> Vec<CostDoubt> {
-    let mut doubts = Vec::new();
-    if !pays_for_requests(step) {
-        return doubts;
+impl BillFlaws {
+    pub(super) fn of_run(step: &StepReport) -> Self {
+        if !pays_for_requests(step) {
+            return Self::default();
+        }
+        Self {
+            fewer_commits: step.fewer_commits,
+            is_short: is_short(step),
+            is_uneven: !is_short(step) && is_unexpectedly_uneven(step),
+        }
     }
-    doubts.extend(step.fewer_commits.map(CostDoubt::FewerCommits));
-    if is_short(step) {
-        doubts.push(CostDoubt::TooShort);
-    } else if is_unexpectedly_uneven(step) {
-        doubts.push(CostDoubt::Uneven(range_of_thirds(step)));
-    }
-    doubts
 }
 
 /// Whether a run was too short or too uneven to predict a long one, whatever its requests cost.
@@ -101,7 +102,8 @@ impl BillRange {
     }
 }
 
-fn range_of_thirds(step: &StepReport) -> Option<BillRange> {
+/// The bills of a run's cheapest and dearest third; `None` for older results.
+pub(crate) fn range_of_thirds(step: &StepReport) -> Option<BillRange> {
     let mut thirds = step.thirds_usd_per_month?;
     thirds.sort_by(f64::total_cmp);
     let [lowest, _, highest] = thirds;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::doubt::{BillRange, CostDoubt, cost_doubts, dearest_third_usd};
+use super::doubt::{BillFlaws, BillRange, dearest_third_usd};
 use crate::base::amounts::dollars_between;
 use crate::base::units::{Rate, Seconds};
 use crate::cost::{Deployment, Traffic};
@@ -24,7 +24,7 @@ pub(crate) struct MonthlyCost {
     pub(crate) polling_usd: f64,
     /// What the most expensive third of an uneven run adds.
     unevenness_usd: f64,
-    pub(crate) doubts: Vec<CostDoubt>,
+    pub(crate) flaws: BillFlaws,
     /// Whether the cost holds only at the pace of its run, because the client ages.
     is_at_run_pace: bool,
 }
@@ -41,7 +41,7 @@ impl MonthlyCost {
             missing_commits_usd: all_commits_usd - low_usd,
             polling_usd: step.polling_usd_per_month.unwrap_or(0.0),
             unevenness_usd: (dearest_usd - all_commits_usd).max(0.0),
-            doubts: cost_doubts(step),
+            flaws: BillFlaws::of_run(step),
             is_at_run_pace: step.ages(),
         }
     }
@@ -72,13 +72,16 @@ impl MonthlyCost {
 
     /// Whether the run was too short or too uneven for a reliable bill.
     pub(crate) fn is_rough(&self) -> bool {
-        let mut doubts = self.doubts.iter();
-        doubts.any(|doubt| matches!(doubt, CostDoubt::TooShort | CostDoubt::Uneven(_)))
+        self.flaws.is_short || self.flaws.is_uneven
+    }
+
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.is_rough() || self.flaws.fewer_commits.is_some()
     }
 
     /// The prefix `~` if the cost is in doubt, and otherwise an empty string.
     pub(crate) fn mark(&self) -> &'static str {
-        if self.doubts.is_empty() { "" } else { "~" }
+        if self.is_in_doubt() { "~" } else { "" }
     }
 
     /// The words that follow the amount if it holds only at the pace of its run.

@@ -1,7 +1,7 @@
 //! The decision on one condition of the objective.
 
-use super::UndecidedReason;
 use super::causes::OtherLimit;
+use crate::judge::doubt::DoubtKind;
 use crate::results::result::StepReport;
 use crate::spec::assertion::Assertion;
 
@@ -22,7 +22,9 @@ pub(crate) struct Check {
     pub(crate) failure: Option<String>,
     pub(crate) decision: Decision,
     /// Why the condition is undecided; `None` if it is met or missed.
-    pub(crate) undecided_reason: Option<UndecidedReason>,
+    pub(crate) undecided_reason: Option<DoubtKind>,
+    /// Whether the confidence interval contains the limit, and not because of the hosts' clocks.
+    pub(crate) is_noisy: bool,
     pub(super) is_left_open_by_clocks: bool,
 }
 
@@ -45,17 +47,17 @@ impl Check {
         let undecided_reason = if fails && step.is_lossy() {
             None
         } else if condition.is_about_cost() && step.ages() {
-            Some(UndecidedReason::AgingCost)
+            Some(DoubtKind::AgingCost)
         } else if excuse == Some(OtherLimit::Kafka) {
-            Some(UndecidedReason::Throttled)
+            Some(DoubtKind::Kafka)
         } else if excuse.is_some() {
-            Some(UndecidedReason::SlowMachine)
+            Some(DoubtKind::Machine)
         } else if is_left_open_by_clocks || (fails && condition.may_pass_with_exact_clocks(step)) {
-            Some(UndecidedReason::Clocks)
+            Some(DoubtKind::Clocks)
         } else if needs_longer_run {
-            Some(UndecidedReason::ShortRun)
+            Some(DoubtKind::TooShort)
         } else if condition.is_near_rough_cost(step) {
-            Some(UndecidedReason::RoughCost)
+            Some(DoubtKind::RoughCost)
         } else {
             None
         };
@@ -70,6 +72,7 @@ impl Check {
             failure,
             decision,
             undecided_reason,
+            is_noisy,
             is_left_open_by_clocks,
         }
     }

@@ -3,17 +3,16 @@
 
 mod causes;
 mod check;
-mod doubt;
 mod verdict;
 
 use self::causes::{OtherLimit, limiting_hash_share};
+use crate::judge::doubt::DoubtKind;
 use crate::results::cause::{Cause, MachineSign};
 use crate::results::result::{Outcome, StepReport};
 use crate::spec::assertion::Assertion;
 
 pub(crate) use check::{Check, Decision};
-pub(crate) use doubt::{Doubt, percentile_doubt};
-pub(crate) use verdict::{RunVerdict, UndecidedReason};
+pub(crate) use verdict::RunVerdict;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Assessment {
@@ -27,7 +26,6 @@ pub(crate) struct Assessment {
     sustained: Check,
     /// A check for each condition of the objective that applies to the run's rate.
     pub(crate) checks: Vec<Check>,
-    pub(crate) doubts: Vec<Doubt>,
 }
 
 impl Assessment {
@@ -50,7 +48,6 @@ impl Assessment {
             other_limit,
             limiting_hash_share: limiting_hash_share(objective, step),
             sustained: check(&Assertion::SUSTAINED),
-            doubts: doubt::doubts(step, &checks),
             checks,
         }
     }
@@ -87,7 +84,7 @@ impl Assessment {
     }
 
     /// Why the run's decision is undecided; `None` if it is met or missed.
-    pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
+    pub(crate) fn undecided_reason(&self) -> Option<DoubtKind> {
         if self.decision() != Decision::Undecided {
             return None;
         }
@@ -227,7 +224,8 @@ mod tests {
             assert_eq!(assessment.decision(), decided, "{objective}");
             assert_eq!(assessment.passes(), passes, "{objective}");
             if decided == Undecided {
-                assert!(!assessment.doubts.is_empty(), "{objective}");
+                let reason = assessment.undecided_reason();
+                assert_eq!(reason, Some(DoubtKind::TooShort), "{objective}");
             }
         }
     }

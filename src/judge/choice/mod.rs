@@ -1,7 +1,7 @@
 //! The choice among the candidates for one topic: our client, the `deltalake` library and Kafka.
 
-use super::assessment::UndecidedReason;
 use super::contest::Contest;
+use super::doubt::DoubtKind;
 use super::sweep::Sweep;
 use crate::base::units::Rate;
 use crate::cost::{Condition, Obstacle, Recommendation};
@@ -15,7 +15,7 @@ pub(crate) struct Choice {
     pub(crate) recommendation: Option<Recommendation>,
     /// The undecided sweep that would win by passing.
     pub(crate) rival: Option<usize>,
-    pub(crate) undecided_reason: Option<UndecidedReason>,
+    pub(crate) undecided_reason: Option<DoubtKind>,
     /// Why Kafka's price doesn't count.
     pub(crate) obstacle: Option<Obstacle>,
 }

@@ -17,7 +17,7 @@ use strum::Display;
 use crate::base::amounts::without_signed_zero;
 use crate::base::units::Rate;
 use crate::cost::COMMIT_TOLERANCE;
-use crate::judge::assessment::UndecidedReason;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::run::Run;
 use crate::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::results::record::ComparedFigure;
@@ -326,15 +326,15 @@ impl Comparison {
     }
 
     /// Why it is undecided whether the sets differ; `None` if the comparison has a result.
-    pub(crate) fn undecided_reason(&self) -> Option<UndecidedReason> {
+    pub(crate) fn undecided_reason(&self) -> Option<DoubtKind> {
         if !self.losses.is_empty() || self.has(Finding::Worse) {
             return None;
         }
         if self.is_left_open_by_clocks {
-            return Some(UndecidedReason::Clocks);
+            return Some(DoubtKind::Clocks);
         }
         let has_result = !self.failures.is_empty() || self.has(Finding::Better);
-        (!has_result && self.has(Finding::TooFewRuns)).then_some(UndecidedReason::FewRuns)
+        (!has_result && self.has(Finding::TooFewRuns)).then_some(DoubtKind::FewRuns)
     }
 
     /// The findings, with these names for the sets. If the comparison is undecided, the sentence

@@ -1,11 +1,11 @@
 //! The answer of a search for the capacity.
 
 use super::Body;
-use super::caveat::Caveat;
 use super::explain::Focus;
 use super::findings::Findings;
 use super::wording::is_or_may_be;
 use crate::judge::assessment::Decision;
+use crate::judge::doubt::Doubt;
 use crate::judge::run::Run;
 use crate::judge::search::Found;
 use crate::judge::sweep::Sweep;
@@ -47,7 +47,7 @@ impl Body {
                 "this rate has passed a longer run of {seconds:.0} s"
             ));
         } else {
-            findings.caveats.add(Caveat::Unconfirmed);
+            findings.caveats.add(Doubt::Unconfirmed);
         }
         if let Some(reason) = lower_bound_reason {
             findings
@@ -66,10 +66,10 @@ impl Findings {
         };
         let caveats = &mut self.caveats;
         if !found.is_confirmed {
-            caveats.add_about(sweep.label(), Caveat::Unconfirmed);
+            caveats.add_about(sweep.label(), Doubt::Unconfirmed);
         }
         if let Some(reason) = found.at_least {
-            caveats.add_about(sweep.label(), Caveat::AtLeast(reason));
+            caveats.add_about(sweep.label(), Doubt::AtLeast(reason));
         }
     }
 }

@@ -1,79 +1,16 @@
-//! The reasons why the figures of an answer can't be taken as they stand.
+//! Words the doubts about the figures of an answer as its caveats.
 
 use std::fmt::{self, Display};
 
-use strum::EnumDiscriminants;
-
 use super::finding_list::{Entry, FindingList};
-use super::short_run::ShortRun;
 use crate::base::amounts::{dollars, dollars_between, latency};
 use crate::base::units::grouped;
-use crate::cost::BillRange;
-use crate::judge::search::AtLeast;
-use crate::results::hosts::HostNames;
-use crate::results::result::FewerCommits;
-use crate::spec::info::PricedFit;
+use crate::judge::doubt::{Doubt, DoubtKind};
 
 /// The short answer gives the evidence for its caveats only if it has at most this many.
 const MAX_EXPLAINED: usize = 2;
 
-/// A reason to distrust the figures. The order of the variants is their rank: the most serious
-/// comes first.
-#[derive(Clone, Debug, PartialEq, EnumDiscriminants)]
-#[strum_discriminants(name(Rank), derive(PartialOrd, Ord), vis(pub(super)))]
-pub(super) enum Caveat {
-    /// Messages were lost, duplicated or reordered. The string describes what happened.
-    Loss(String),
-    /// Other programs overloaded these hosts.
-    BusyMachine {
-        hosts: HostNames,
-        cpu_percent: f64,
-        /// Whether the store or the broker may be one of those programs.
-        may_include_server: bool,
-    },
-    /// Hashing the uploads may be the bottleneck.
-    Hashing {
-        cpu_percent: f64,
-        /// Whether plain HTTP needs the hash, rather than only a checksum.
-        is_for_signature: bool,
-    },
-    /// s3mq or these hosts may be the bottleneck.
-    Machine {
-        hosts: HostNames,
-        evidence: Option<String>,
-    },
-    /// Kafka's client or a quota throttled the messages.
-    Kafka {
-        limits: String,
-        /// Whether the run failed, and might have passed without the throttling.
-        may_explain_failure: bool,
-    },
-    /// The hosts' clocks are too uncertain for a limit. `seconds` is their uncertainty.
-    Clocks {
-        seconds: f64,
-    },
-    /// A search found only a lower bound of the capacity.
-    AtLeast(AtLeast),
-    /// The run made too few commits. Here and below, figures are `None` if several runs differ.
-    FewerCommits(Option<FewerCommits>),
-    /// Like `FewerCommits`, for an answer without dollars.
-    StretchedInterval,
-    /// The interval was fitted to a faster store than the one whose prices are shown.
-    ShorterOnPricedStore {
-        store: String,
-        fit: PricedFit,
-    },
-    ShortRun(ShortRun),
-    /// The cost differs between the three thirds of the run. The range goes from the cheapest third
-    /// to the most expensive.
-    UnevenCost(Option<BillRange>),
-    /// Like `UnevenCost`, for an answer that reports request rates instead of dollars.
-    UnevenRequests,
-    /// No long run has confirmed the capacity.
-    Unconfirmed,
-}
-
-impl Caveat {
+impl Doubt {
     /// The caveat without its explanation.
     fn summary(&self) -> String {
         let summary: &str = match self {
@@ -91,14 +28,6 @@ impl Caveat {
             } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
             Self::Clocks { .. } => "the hosts' clocks leave a limit undecided",
-            Self::Hashing { .. } => "hashing the uploads may be the limit",
-            Self::AtLeast(_) => "the capacity may be higher",
-            Self::FewerCommits(_) => {
-                "the run made fewer commits than planned, so the higher bill counts"
-            }
-            Self::StretchedInterval => {
-                "the store was too slow for the commit interval, so the run made fewer commits"
-            }
             Self::ShorterOnPricedStore { store, fit } if fit.meets_objective => &format!(
                 "{store} would need a commit interval of about {} ms, so the higher bill counts",
                 grouped(fit.interval_ms)
@@ -107,10 +36,7 @@ impl Caveat {
                 "{store} would probably miss the objective at any commit interval, so the higher \
                  bill is for the interval that comes closest"
             ),
-            Self::ShortRun(_) => "the run is too short",
-            Self::UnevenCost(_) => "the run is too uneven to be sure of the cost (~)",
-            Self::UnevenRequests => "the run is too uneven to be sure of the requests (~)",
-            Self::Unconfirmed => "the capacity is unconfirmed",
+            _ => DoubtKind::from(self).clause(),
         };
         summary.to_owned()
     }
@@ -118,13 +44,6 @@ impl Caveat {
     /// The figures behind the caveat, in words that continue its summary.
     fn evidence(&self) -> String {
         match self {
-            Self::Loss(_)
-            | Self::StretchedInterval
-            | Self::ShorterOnPricedStore { .. }
-            | Self::Machine { evidence: None, .. }
-            | Self::FewerCommits(None)
-            | Self::UnevenCost(None)
-            | Self::UnevenRequests => String::new(),
             Self::BusyMachine {
                 hosts, cpu_percent, ..
             } => {
@@ -148,12 +67,13 @@ impl Caveat {
                 fewer.measured_per_second,
                 dollars(fewer.usd_per_month)
             ),
-            Self::ShortRun(run) => format!(" {}", run.questions()),
+            Self::TooShort(run) => format!(" {}", run.questions()),
             Self::UnevenCost(Some(bills)) => format!(
                 ": its thirds cost {}",
                 dollars_between(bills.lowest, bills.highest)
             ),
             Self::Unconfirmed => ": only short runs have tested it".to_owned(),
+            _ => String::new(),
         }
     }
 
@@ -177,7 +97,7 @@ impl Caveat {
                 ..
             } => "HTTPS needs no such hash",
             Self::Hashing { .. } => "unset AWS_CHECKSUM_ALGORITHM unless the bucket demands it",
-            Self::ShortRun(run) => &run.remedy(),
+            Self::TooShort(run) => &run.remedy(),
             _ => return String::new(),
         };
         format!("; {remedy}")
@@ -216,7 +136,7 @@ impl Caveat {
             ) => *cpu_percent = cpu_percent.max(*other),
             (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
             (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,
-            (Self::ShortRun(run), Self::ShortRun(other)) => run.merge(other),
+            (Self::TooShort(run), Self::TooShort(other)) => run.merge(other),
             // The first loss is the most serious, and the report has the others.
             (Self::Loss(_), Self::Loss(_)) => {}
             _ => return false,
@@ -225,13 +145,13 @@ impl Caveat {
     }
 }
 
-impl Display for Caveat {
+impl Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.statement(), self.remedy())
     }
 }
 
-impl FindingList<Caveat> {
+impl FindingList<Doubt> {
     /// The caveats for the short answer: one sentence for each kind, the most serious first.
     pub(super) fn brief_sentences(&self, sweeps: &[String]) -> Vec<String> {
         let groups = self.grouped_by_kind();
@@ -251,7 +171,7 @@ impl FindingList<Caveat> {
     /// The caveats for the report, each with its evidence. Caveats of one kind share a sentence,
     /// except that every loss is named.
     pub(super) fn full_sentences(&self, sweeps: &[String]) -> Vec<String> {
-        let is_loss = |entry: &Entry<Caveat>| matches!(entry.finding, Caveat::Loss(_));
+        let is_loss = |entry: &Entry<Doubt>| matches!(entry.finding, Doubt::Loss(_));
         let mut entries = self.entries().to_vec();
         entries.retain(is_loss);
         entries.extend(
@@ -265,11 +185,11 @@ impl FindingList<Caveat> {
             .collect()
     }
 
-    fn grouped_by_kind(&self) -> Vec<Entry<Caveat>> {
+    fn grouped_by_kind(&self) -> Vec<Entry<Doubt>> {
         let mut entries = self.entries().to_vec();
-        entries.sort_by_key(|entry| Rank::from(&entry.finding));
+        entries.sort_by_key(|entry| DoubtKind::from(&entry.finding));
 
-        let mut groups: Vec<Entry<Caveat>> = Vec::new();
+        let mut groups: Vec<Entry<Doubt>> = Vec::new();
         for entry in entries {
             if let Some(group) = groups.last_mut()
                 && group.finding.absorb(&entry.finding)

@@ -1,11 +1,11 @@
 //! The caveats of a run that s3mq, its hosts or Kafka's client may have held back.
 
-use super::caveat::Caveat;
 use crate::base::system::machine::MachineLoad;
+use crate::judge::doubt::Doubt;
 use crate::judge::run::Run;
 use crate::results::hosts::{HostLoad, HostNames};
 
-pub(super) fn client_caveats(run: &Run) -> Vec<Caveat> {
+pub(super) fn client_caveats(run: &Run) -> Vec<Doubt> {
     let mut caveats = Vec::new();
     caveats.extend(overload_caveat(run));
     caveats.extend(slow_client_caveat(run).or_else(|| busy_caveat(run)));
@@ -16,7 +16,7 @@ pub(super) fn client_caveats(run: &Run) -> Vec<Caveat> {
 
 /// A caveat if other programs overloaded a host. A rate that is too expensive gets none, because a
 /// busy machine can't be the reason for a high bill.
-fn overload_caveat(run: &Run) -> Option<Caveat> {
+fn overload_caveat(run: &Run) -> Option<Doubt> {
     if run.assessment.is_too_expensive() {
         return None;
     }
@@ -27,7 +27,7 @@ fn overload_caveat(run: &Run) -> Option<Caveat> {
         .iter()
         .map(|host| host.load.others_share)
         .reduce(f64::max)?;
-    Some(Caveat::BusyMachine {
+    Some(Doubt::BusyMachine {
         hosts: names_of(&hosts),
         cpu_percent: 100.0 * share,
         may_include_server: hosts.iter().any(|host| may_run_server(host, run)),
@@ -46,7 +46,7 @@ fn may_run_server(host: &HostLoad, run: &Run) -> bool {
 }
 
 /// A caveat if busy processors are the only sign that a host limited a rate.
-fn busy_caveat(run: &Run) -> Option<Caveat> {
+fn busy_caveat(run: &Run) -> Option<Doubt> {
     let assessment = &run.assessment;
     if assessment.is_too_expensive() || !assessment.is_machine_limited() {
         return None;
@@ -64,14 +64,14 @@ fn busy_caveat(run: &Run) -> Option<Caveat> {
         hosts.possessive(),
         100.0 * share
     );
-    Some(Caveat::Machine {
+    Some(Doubt::Machine {
         hosts,
         evidence: Some(evidence),
     })
 }
 
 /// A caveat if the verdict says that s3mq or a host may have limited a rate.
-fn slow_client_caveat(run: &Run) -> Option<Caveat> {
+fn slow_client_caveat(run: &Run) -> Option<Doubt> {
     if !run.measured.verdict.harness_bound {
         return None;
     }
@@ -79,7 +79,7 @@ fn slow_client_caveat(run: &Run) -> Option<Caveat> {
         let worker = sign
             .process()
             .and_then(|process| run.measured.worker_of(process));
-        return Some(Caveat::Machine {
+        return Some(Doubt::Machine {
             hosts: HostNames::of_workers(worker),
             evidence: Some(sign.to_string()),
         });
@@ -95,22 +95,22 @@ fn slow_client_caveat(run: &Run) -> Option<Caveat> {
     } else {
         names_of(&busy)
     };
-    Some(Caveat::Machine {
+    Some(Doubt::Machine {
         hosts,
         evidence: run.measured.client_limit.map(|limit| limit.to_string()),
     })
 }
 
-fn hashing_caveat(run: &Run) -> Option<Caveat> {
-    Some(Caveat::Hashing {
+fn hashing_caveat(run: &Run) -> Option<Doubt> {
+    Some(Doubt::Hashing {
         cpu_percent: 100.0 * run.assessment.limiting_hash_share?,
         is_for_signature: !run.info.environment.unsigned_payload,
     })
 }
 
 /// A caveat if Kafka's client or a quota held messages back.
-fn kafka_caveat(run: &Run) -> Option<Caveat> {
-    Some(Caveat::Kafka {
+fn kafka_caveat(run: &Run) -> Option<Doubt> {
+    Some(Doubt::Kafka {
         limits: run.measured.kafka_limits.in_words()?,
         may_explain_failure: run.assessment.is_kafka_limited(),
     })

@@ -3,17 +3,16 @@
 
 use s3mq_queue::WaitReason;
 
-use super::caveat::Caveat;
 use super::client_limits::client_caveats;
 use super::finding_list::Subject;
 use super::findings::Findings;
-use super::short_run::ShortRun;
 use crate::base::amounts::latency;
 use crate::base::system::machine::MachineLoad;
 use crate::base::units::grouped;
-use crate::cost::CostDoubt;
-use crate::judge::assessment::{Decision, Doubt, UndecidedReason};
+use crate::cost::range_of_thirds;
+use crate::judge::assessment::Decision;
 use crate::judge::contest::Contest;
+use crate::judge::doubt::{Doubt, DoubtKind, ShortRun};
 use crate::judge::run::Run;
 use crate::judge::sweep::Sweep;
 use crate::report::answer::blame::{Blame, blame};
@@ -258,8 +257,8 @@ impl Findings {
             let mut reason = format!("{} is {advantage}, and may meet the objective", name(index));
             let run = rival.run_at(contest.rate);
             reason += match run.and_then(|run| run.assessment.undecided_reason()) {
-                Some(UndecidedReason::ShortRun) => " in a longer run",
-                Some(UndecidedReason::SlowMachine) => " on a faster machine",
+                Some(DoubtKind::TooShort) => " in a longer run",
+                Some(DoubtKind::Machine) => " on a faster machine",
                 _ => "",
             };
             self.reasons.add_about(subject.clone(), reason);
@@ -271,49 +270,26 @@ impl Findings {
     pub(super) fn add_doubts(&mut self, subject: &Subject, run: &Run, relevance: Relevance) {
         let assessment = &run.assessment;
         let is_undecided = assessment.decision() == Decision::Undecided;
-        let is_relied_on = run.measured.tentative
-            || assessment.passes()
-            || assessment.doubts.iter().any(Doubt::is_about_cost);
+        let is_relied_on = run.measured.tentative || assessment.passes() || run.cost.is_in_doubt();
         let mut may_change_answer =
             is_undecided || (relevance == Relevance::Deciding && is_relied_on);
         if assessment.is_left_open_by_clocks()
             && let Some(seconds) = run.measured.uncertainty_seconds()
         {
             self.caveats
-                .add_about(subject.clone(), Caveat::Clocks { seconds });
+                .add_about(subject.clone(), Doubt::Clocks { seconds });
             may_change_answer = false;
         }
 
-        let mut caveats = Vec::new();
-        caveats.extend(ShortRun::new(run).map(Caveat::ShortRun));
-        let fewer_commits = run.measured.fewer_commits;
-        let was_slowed = fewer_commits.is_some_and(|fewer| fewer.priced_fit.is_none());
-        for &doubt in &run.cost.doubts {
-            match doubt {
-                // The missing commits explain the unevenness.
-                CostDoubt::Uneven(_) if was_slowed && run.shows_dollars => {}
-                CostDoubt::Uneven(bills) if run.shows_dollars => {
-                    caveats.push(Caveat::UnevenCost(bills))
-                }
-                CostDoubt::Uneven(_) => caveats.push(Caveat::UnevenRequests),
-                CostDoubt::FewerCommits(fewer) => caveats.push(match fewer.priced_fit {
-                    Some(fit) => Caveat::ShorterOnPricedStore {
-                        store: run.price_list().to_owned(),
-                        fit,
-                    },
-                    None if run.shows_dollars => Caveat::FewerCommits(Some(fewer)),
-                    None => Caveat::StretchedInterval,
-                }),
-                CostDoubt::TooShort => {}
-            }
-        }
+        let mut caveats = Vec::from_iter(ShortRun::new(run).map(Doubt::TooShort));
+        caveats.extend(doubts_on_bill(run));
         for caveat in caveats {
             // A figure that is too low misleads wherever the table shows it.
             let is_too_low = matches!(
                 caveat,
-                Caveat::FewerCommits(_)
-                    | Caveat::StretchedInterval
-                    | Caveat::ShorterOnPricedStore { .. }
+                Doubt::FewerCommits(_)
+                    | Doubt::StretchedInterval
+                    | Doubt::ShorterOnPricedStore { .. }
             );
             if may_change_answer || is_too_low {
                 self.caveats.add_about(subject.clone(), caveat);
@@ -322,6 +298,36 @@ impl Findings {
             }
         }
     }
+}
+
+/// The doubts about the bill of a run, other than that the run is too short.
+fn doubts_on_bill(run: &Run) -> Vec<Doubt> {
+    let flaws = run.cost.flaws;
+    let mut doubts = Vec::new();
+    if let Some(fewer) = flaws.fewer_commits {
+        doubts.push(match fewer.priced_fit {
+            Some(fit) => Doubt::ShorterOnPricedStore {
+                store: run.price_list().to_owned(),
+                fit,
+            },
+            None if run.shows_dollars => Doubt::FewerCommits(Some(fewer)),
+            None => Doubt::StretchedInterval,
+        });
+    }
+    if !flaws.is_uneven {
+        return doubts;
+    }
+
+    // Missing commits explain an uneven cost.
+    let was_slowed = flaws
+        .fewer_commits
+        .is_some_and(|fewer| fewer.priced_fit.is_none());
+    if !run.shows_dollars {
+        doubts.push(Doubt::UnevenRequests);
+    } else if !was_slowed {
+        doubts.push(Doubt::UnevenCost(range_of_thirds(&run.measured)));
+    }
+    doubts
 }
 
 /// The ways in which the runs of a sweep differ from production.

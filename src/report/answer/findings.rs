@@ -14,11 +14,11 @@
 //! The page draws the costs, so it leaves the third kind to its folded part, unless the default
 //! retention changes which side is cheaper.
 
-use super::caveat::Caveat;
 use super::finding_list::FindingList;
 use super::money::CostFinding;
 use super::wording::sentence;
 use crate::cost::Saving;
+use crate::judge::doubt::Doubt;
 
 const MAX_REMARKS: usize = 3;
 
@@ -37,7 +37,7 @@ pub(super) struct Findings {
     pub(super) conditions: FindingList<String>,
     /// A paragraph on how much the commits slowed, if a client ages.
     pub(super) aging: Option<String>,
-    pub(super) caveats: FindingList<Caveat>,
+    pub(super) caveats: FindingList<Doubt>,
     pub(super) costs: Option<CostFinding>,
     /// The assumptions behind the cost of a run on Kafka, shown if `costs` is `None`.
     pub(super) assumptions: Option<String>,
@@ -191,8 +191,8 @@ mod tests {
         found.reasons.add_about(Some("a"), "too slow");
         found.reasons.add_about(Some("a"), "too dear");
         found.reasons.add_about(Some("b"), "too slow");
-        found.caveats.add(Caveat::Unconfirmed);
-        found.caveats.add(Caveat::Machine {
+        found.caveats.add(Doubt::Unconfirmed);
+        found.caveats.add(Doubt::Machine {
             hosts: Default::default(),
             evidence: Some("it slept".to_owned()),
         });
@@ -217,7 +217,7 @@ mod tests {
             ..Findings::default()
         };
         for (subject, cpu_percent) in [("100 ms", 70.0), ("1000 ms", 90.0)] {
-            let caveat = Caveat::BusyMachine {
+            let caveat = Doubt::BusyMachine {
                 hosts: Default::default(),
                 cpu_percent,
                 may_include_server: false,

@@ -1,11 +1,11 @@
 //! Words the statements of a conclusion. This is the only place that builds a headline.
 
 use super::Body;
-use super::caveat::Caveat;
 use super::findings::Findings;
 use super::wording::{is_or_may_be, sentence};
 use crate::base::amounts::listed;
 use crate::judge::conclusion::{Conclusion, Statement};
+use crate::judge::doubt::Doubt;
 use crate::judge::gates::GateCheck;
 use crate::results::experiment::{LostRun, Unfinished};
 use crate::results::record::BaselineRecord;
@@ -88,7 +88,7 @@ impl Findings {
     /// Adds the parts of a conclusion that the headline has no room for.
     pub(super) fn add_conclusion(&mut self, conclusion: &Conclusion) {
         for run in &conclusion.lost_runs {
-            self.caveats.add(Caveat::Loss(run.error.clone()));
+            self.caveats.add(Doubt::Loss(run.error.clone()));
         }
         for gates in &conclusion.reference_gates {
             if let Some(worst) = gates.first() {

@@ -1,8 +1,8 @@
 //! The answer for results that have a lossy rate. It outweighs any other answer.
 
 use super::Body;
-use super::caveat::Caveat;
 use super::explain::Focus;
+use crate::judge::doubt::Doubt;
 use crate::report::answer::notes::losses;
 use crate::results::cause::Cause;
 
@@ -24,7 +24,7 @@ impl Body {
         let mut body = Self::of_rate(focus, verdict);
         let findings = &mut body.findings;
         for loss in losses(&run.measured) {
-            findings.caveats.add(Caveat::Loss(loss));
+            findings.caveats.add(Doubt::Loss(loss));
         }
 
         for cause in &run.assessment.causes {
@@ -32,7 +32,7 @@ impl Body {
                 // A lost lease explains duplicates, so the short answer shows it beside their
                 // count.
                 Cause::LostLease { .. } => findings.reasons.add(cause.for_people()),
-                _ => findings.caveats.add(Caveat::Loss(cause.for_people())),
+                _ => findings.caveats.add(Doubt::Loss(cause.for_people())),
             }
         }
         body

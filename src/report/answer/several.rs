@@ -9,9 +9,10 @@ use super::verdict::success_phrase;
 use super::wording::{both_names, maybe, place_and_duration, verb};
 use super::{Body, KeyFigure, Table, Tone};
 use crate::base::units::Rate;
-use crate::judge::assessment::{Decision, UndecidedReason};
+use crate::judge::assessment::Decision;
 use crate::judge::compare::Comparison;
 use crate::judge::difference::Difference;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::lead::Lead;
 use crate::judge::sweep::Sweep;
 use crate::spec::figure::Figure;
@@ -263,7 +264,7 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
         // Early releases stored no intervals.
         "the noise is unknown"
     } else {
-        UndecidedReason::ShortRun.clause()
+        DoubtKind::TooShort.clause()
     };
     Some(undecided(&claim, reason))
 }

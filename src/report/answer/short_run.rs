@@ -1,8 +1,9 @@
 //! Puts the doubts that a longer run would remove into one sentence.
 
 use crate::base::measure::values_to_support;
-use crate::cost::CostDoubt;
-use crate::judge::assessment::{Decision, Doubt};
+use crate::judge::assessment::Decision;
+use crate::judge::doubt::ShortRun;
+use crate::judge::marks::has_too_few_messages;
 use crate::judge::run::Run;
 use crate::report::answer::marks::range;
 use crate::results::result::Outcome;
@@ -11,70 +12,45 @@ use crate::spec::{duration_flag, round_duration, usual_warmup_seconds};
 /// A percentile that needs a longer run than this to be told from its limit is at that limit.
 const MAX_SECONDS_NEAR_LIMIT: f64 = 7_200.0;
 
-/// The questions that a run was too short to answer.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct ShortRun {
-    /// A percentile whose confidence interval contains its limit.
-    near_limit: Option<f64>,
-    /// That confidence interval; `None` if several runs share this caveat.
-    interval: Option<String>,
-    /// The highest percentile that is unreliable.
-    rough_percentile: Option<f64>,
-    /// What the answer calls the bill, if that is unreliable.
-    rough_bill: Option<&'static str>,
-    has_unknown_trend: bool,
-    /// The `--duration` that would answer all these questions.
-    needed_seconds: f64,
-    /// Whether the run was interrupted, and its own `--duration` may have been enough.
-    is_cut_short: bool,
-}
-
 impl ShortRun {
     /// Returns `None` if the run was long enough.
     pub(super) fn new(run: &Run) -> Option<Self> {
-        let assessment = &run.assessment;
-        let is_undecided = assessment.decision() == Decision::Undecided;
+        let step = &run.measured;
         let mut short = Self::default();
         let mut measuring_seconds = 0.0_f64;
-        for &doubt in &assessment.doubts {
-            let seconds = match doubt {
-                Doubt::UnknownTrend => {
-                    short.has_unknown_trend = true;
-                    run.seconds_for_steady_state()
-                }
-                Doubt::NearLimit {
-                    percentile,
-                    low_us,
-                    high_us,
-                } if is_undecided => {
-                    short.near_limit = Some(percentile);
-                    short.interval = Some(range(low_us, high_us));
-                    run.seconds_to_tell(percentile, low_us, high_us)
-                }
-                Doubt::Unbounded {
-                    percentile,
-                    needs_seconds,
-                } => {
-                    short.add_rough(Some(percentile));
-                    needs_seconds
-                }
-                Doubt::TooFewMessages { percentile } if run.outcome() != Outcome::Collapsed => {
-                    short.add_rough(Some(percentile));
-                    values_to_support(percentile) / run.rate().per_second()
-                }
-                Doubt::Cost(CostDoubt::TooShort) => {
-                    let name = if run.shows_dollars {
-                        "the cost"
-                    } else {
-                        "the requests"
-                    };
-                    short.rough_bill = Some(name);
-                    run.seconds_for_steady_state()
-                }
-                _ => continue,
+        if run.cost.flaws.is_short {
+            let name = if run.shows_dollars {
+                "the cost"
+            } else {
+                "the requests"
             };
-            measuring_seconds = measuring_seconds.max(seconds);
+            short.rough_bill = Some(name);
         }
+        short.has_unknown_trend = step.tentative;
+        if run.cost.flaws.is_short || step.tentative {
+            measuring_seconds = run.seconds_for_steady_state();
+        }
+
+        for percentile in run.percentiles().into_iter().chain([99.0]) {
+            if let Some(seconds) = run.seconds_to_be_sure(percentile) {
+                short.add_rough(Some(percentile));
+                measuring_seconds = measuring_seconds.max(seconds);
+            }
+        }
+        let is_undecided = run.assessment.decision() == Decision::Undecided;
+        for check in run.assessment.checks.iter().filter(|check| check.is_noisy) {
+            if is_undecided
+                && let Some(percentile) = check.condition.bounded_percentile()
+                && let Some(bounds) = step.bounds(percentile)
+                && let Some(high_us) = bounds.high_us
+            {
+                short.near_limit = Some(percentile);
+                short.interval = Some(range(bounds.low_us, high_us));
+                let seconds = run.seconds_to_tell(percentile, bounds.low_us, high_us);
+                measuring_seconds = measuring_seconds.max(seconds);
+            }
+        }
+
         if short == Self::default() {
             return None;
         }
@@ -167,6 +143,21 @@ impl Run {
             return seconds;
         }
         seconds.max(2.0 * self.measured_seconds())
+    }
+
+    /// How long a run must measure for a reliable percentile; `None` if no longer run is needed, or
+    /// if it wouldn't help.
+    fn seconds_to_be_sure(&self, percentile: f64) -> Option<f64> {
+        if let Some(bounds) = self.measured.bounds(percentile)
+            && bounds.high_us.is_none()
+        {
+            return Some(bounds.needs_seconds);
+        }
+        if has_too_few_messages(&self.measured, percentile) && self.outcome() != Outcome::Collapsed
+        {
+            return Some(values_to_support(percentile) / self.rate().per_second());
+        }
+        None
     }
 
     /// How long a run must measure until a percentile's confidence interval no longer reaches its

@@ -86,8 +86,9 @@ mod tests {
         answer_of, as_transports, costing, info_with_objective, judged, nothing_measured, paused,
         sweep_of,
     };
+    use crate::judge::doubt::AtLeast;
     use crate::judge::kind::Kind;
-    use crate::judge::search::{AtLeast, Found};
+    use crate::judge::search::Found;
     use crate::report::answer::Answer;
     use crate::results::result::{Outcome, StepReport};
     use crate::spec::TransportKind;

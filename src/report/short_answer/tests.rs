@@ -7,7 +7,7 @@ use crate::base::measure::Stage;
 use crate::base::system::machine::MachineLoad;
 use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::fixtures::{as_transports, uncertain_fleet};
-use crate::judge::assessment::UndecidedReason;
+use crate::judge::doubt::DoubtKind;
 use crate::judge::{Comparison, Found, Kind, ResultSet, Run, RunSet, Sweep};
 use crate::report::markdown;
 use crate::results::RunResult;
@@ -811,10 +811,7 @@ fn the_clocks_are_not_blamed_if_a_narrower_interval_would_decide() {
     let assessment = crate::fixtures::judged(&step, &["p99<200ms"]).assessment;
 
     assert!(!assessment.is_left_open_by_clocks());
-    assert_eq!(
-        assessment.undecided_reason(),
-        Some(UndecidedReason::ShortRun)
-    );
+    assert_eq!(assessment.undecided_reason(), Some(DoubtKind::TooShort));
 }
 
 /// The headings of the table of a sweep, in a terminal that is too narrow for any detail.
