@@ -106,10 +106,8 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
     };
     let announce = |transport, found| printer.print(transport, found);
     let mut session = setup.start(Purpose::Capacity, given).await?;
-    session.console.announce(
-        session.variants.len() as f64 * max_seconds.as_f64(),
-        " (--max-seconds)",
-    );
+    let seconds = session.variants.len() as f64 * max_seconds.as_f64();
+    session.console.announce_search(seconds);
     let ran = capacity.run(&mut session, &objective, announce).await;
     session.end(ran).await?;
     Ok(Exit::Ok)

@@ -71,19 +71,6 @@ fn human_duration(seconds: f64) -> String {
     format!("{:#}", HumanDuration(Duration::from_secs(seconds as u64)))
 }
 
-fn tuning_time(trial_seconds: f64, max_seconds: f64) -> String {
-    let trials = if trial_seconds < 120.0 {
-        format!("{trial_seconds:.0} s")
-    } else {
-        format!("about {:.0} minutes", trial_seconds / 60.0)
-    };
-    let max_minutes = (max_seconds / 60.0).ceil();
-    format!(
-        "the trials take {trials}, and confirming the choice usually adds a few minutes. \
-         If every choice stays undecided, the runs send for up to {max_minutes} minutes"
-    )
-}
-
 impl Console {
     /// `quiet` turns the progress off.
     pub(crate) fn new(quiet: bool) -> Self {
@@ -95,21 +82,13 @@ impl Console {
         }
     }
 
-    /// Prints the maximum sending time of a search, if it exceeds a minute. `explanation` is
-    /// appended to the sentence, and may be empty.
-    pub(crate) fn announce(&self, seconds: f64, explanation: &str) {
+    /// Prints the maximum sending time of a search, if it exceeds a minute.
+    pub(crate) fn announce_search(&self, seconds: f64) {
         if seconds > 60.0 && !self.quiet {
             let minutes = (seconds / 60.0).ceil();
             eprint_wrapped(&format!(
-                "the runs send for at most {minutes} minutes{explanation}"
+                "the runs send for at most {minutes} minutes (--max-seconds)"
             ));
-        }
-    }
-
-    /// Prints the sending time of tuning's trials and then its maximum, if that exceeds a minute.
-    pub(crate) fn announce_trials(&self, trial_seconds: f64, max_seconds: f64) {
-        if max_seconds > 60.0 && !self.quiet {
-            eprint_wrapped(&tuning_time(trial_seconds, max_seconds));
         }
     }
 
@@ -308,16 +287,6 @@ fn bar(value: u64, highest: u64) -> char {
 mod tests {
     use super::*;
     use crate::base::measure::Latencies;
-
-    #[test]
-    fn tuning_announces_its_usual_time_before_its_maximum() {
-        let text = tuning_time(240.0, 6240.0);
-        assert!(
-            text.starts_with("the trials take about 4 minutes,"),
-            "{text}"
-        );
-        assert!(text.ends_with("up to 104 minutes"), "{text}");
-    }
 
     #[test]
     fn a_run_that_drains_names_no_time_of_its_own() {
