@@ -2,7 +2,7 @@
 
 usage: python -m scripts.checks.browser DIR [DIR ...]
 
-DIR is the --output-dir of `s3mq bench`, `capacity` or `tune`.
+DIR is the --output-dir of `s3mq bench` or `capacity`.
 At the width of a phone and of a desk, light and dark: the page logs no error,
 fetches nothing, scrolls in one direction only, and axe-core finds nothing that keeps people out. At a desk, no table is cut off,
 and the first screen of 1,300 x 900 has the verdict, a chart at full width and the top of the table. Its figures are those of {rate}.json,

@@ -54,7 +54,6 @@ FIRST_PATH = [*GUIDE, *(ROOT / "docs" / f"{page}.md" for page in ("messages", "o
 SHORT_RUNS = {
     "check": "--round-trips 1",
     "bench": "--duration 3s",
-    "tune": "--duration 3s --max-seconds 3s --commit-intervals 500",
 }
 
 
@@ -158,7 +157,7 @@ def shortened(code: str) -> Iterator[str]:
     """The long commands of a block, for seconds, and with Kafka if it runs. So short a run may miss its objective."""
     commands = code.replace("\\\n", " ").replace("cargo run --release -- ", "s3mq ")
     for name, flags in re.findall(rf"^s3mq ({'|'.join(SHORT_RUNS)})([^#\n]*)", commands, re.MULTILINE):
-        kept = re.sub(r"--(duration|commit-intervals) \S+", "", flags)
+        kept = re.sub(r"--duration \S+", "", flags)
         if "KAFKA_BOOTSTRAP" in os.environ:
             kept = kept.replace("kafka:9092", os.environ["KAFKA_BOOTSTRAP"])
         else:
