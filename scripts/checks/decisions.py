@@ -1,9 +1,9 @@
-"""Recomputes what `s3mq report`, `compare`, `capacity` and `tune` say from the files of the results.
+"""Recomputes what `s3mq report`, `compare`, `capacity` and a bench of several intervals say from the files of the results.
 
 usage: python -m scripts.checks.decisions report DIR            every table of the page, those of its charts too, from the JSON, CSV and .hlog files
        python -m scripts.checks.decisions compare DIR DIR       means, intervals and findings, by scipy's Welch test
        python -m scripts.checks.decisions capacity DIR RATE     the rate that was found, from the path of the search
-       python -m scripts.checks.decisions tune DIR MS P99_MS    the cheapest commit interval whose p99 is below P99_MS
+       python -m scripts.checks.decisions choice DIR MS P50_MS  the cheapest commit interval whose p50 is below P50_MS
 
 Prints how much was compared, and exits with 1 where something disagrees. Needs numpy, scipy and hdrhistogram.
 """
@@ -338,16 +338,16 @@ def capacity(compared, _, directory, rate):
     compared.same("capacity", float(rate), max(one for one in met if one < min(missed, default=math.inf)))
 
 
-def tune(compared, _, directory, interval_ms, limit_ms):
+def choice(compared, _, directory, interval_ms, limit_ms):
     settings = {run["run"]["autocommit_duration_ms"]: run["result"] for one in runs_of(directory) for run in one.values()}
     met = {interval: usd_with_all_commits(result) for interval, result in settings.items()
-           if result["verdict"]["outcome"] == "sustained" and result["consumer"]["latency"]["p99_us"] < float(limit_ms) * 1e3}
+           if result["verdict"]["outcome"] == "sustained" and result["consumer"]["latency"]["p50_us"] < float(limit_ms) * 1e3}
     compared.same("commit interval", int(interval_ms), min(met, key=met.get))
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("command", choices=["report", "compare", "capacity", "tune"])
+    parser.add_argument("command", choices=["report", "compare", "capacity", "choice"])
     parser.add_argument("arguments", nargs="+", metavar="DIR")
     add_binary_option(parser)
     arguments = parser.parse_args()

@@ -318,7 +318,6 @@ fn the_other_client_is_a_difference_in_settings() {
     let then = |arguments: &str| compared.then(arguments);
     snapshot!([
         compared.failure(2),
-        then(&format!("{bench} --baseline library")).failure(2),
         then(&format!("{bench} --resume --output-dir library")).failure(2),
         then("merge older/100.hlog library/100.hlog").failure(2),
         lines_with(&then("report older library").exits(0).stdout, "undecided ("),

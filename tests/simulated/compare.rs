@@ -1,5 +1,5 @@
-//! The findings of `s3mq compare`, `--repeat` and `--baseline`, which depend on the verdicts of the
-//! runs. scripts/soak/compare_check.py measures whether a comparison finds what there is to find.
+//! The findings of `s3mq compare` and `--repeat`, which depend on the verdicts of the runs.
+//! scripts/soak/compare_check.py measures whether a comparison finds what there is to find.
 
 use std::fs;
 
@@ -146,32 +146,19 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
 
     let bench_again = |options: &str| first.then(&format!("{BENCH} {options}"));
     bench_again("--output-dir=new").exits(0);
-    let second = bench_again("--repeat=2 --output-dir=new --baseline=benchmark-results");
-    texts.push(masked(
-        &lines_with(&second.exits(0).stdout, "undecided"),
-        r"([a-z]\w+) .* % +",
-        "$1 [FIGURES] ",
-    ));
+    let second = bench_again("--repeat=2 --output-dir=new");
     let is_moved = |name: &String| name.starts_with("new/earlier/") && name.ends_with("/3000.json");
-    second.check(
+    second.exits(0).check(
         second.files().iter().any(is_moved),
         "an older result is gone",
     );
 
-    let onto_baseline = bench_again("--baseline=benchmark-results");
-    texts.push(onto_baseline.failure(2));
-
-    let other_size =
-        bench_again("--baseline=benchmark-results --output-dir=other --message-size=99");
-    let has_run = first
-        .files()
-        .iter()
-        .any(|file| file.starts_with("other/3000"));
-    other_size.exits(2).check(!has_run, "it ran all the same");
-
-    let too_few_runs =
-        bench_again("--baseline=benchmark-results --fail-on=p99>10% --output-dir=other");
-    texts.push(too_few_runs.failure(2));
+    let compared = first.then("compare benchmark-results new");
+    texts.push(masked(
+        &lines_with(&compared.exits(0).stdout, "undecided"),
+        r"([a-z]\w+) .* % +",
+        "$1 [FIGURES] ",
+    ));
 
     first.then("report benchmark-results -o page.html").exits(0);
     texts.push(without_figures(headline(&first.read("page.html"))));

@@ -1,8 +1,7 @@
-//! The decisions of `capacity`, `tune` and `--duration auto`.
+//! The decisions of `capacity` and `--duration auto`.
 
-use crate::support::benches::{headline, json_lines, recompute, without_figures};
+use crate::support::benches::{json_lines, recompute, without_figures};
 use crate::support::excerpts::lines_with;
-use crate::support::harness::Finished;
 use crate::support::harness::s3mq;
 
 #[test]
@@ -56,150 +55,24 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
 }
 
 #[test]
-fn the_cheapest_commit_interval_is_found() {
-    let mut texts = Vec::new();
-    let tune =
-        s3mq("tune --rate 1000 --seconds-to-stream 3 --commit-intervals 50,300ms,3s --quiet")
-            .arg("--slo=p99<2s")
-            .arg("--max-seconds=3")
-            .arg("--message-size=100B")
-            .run();
+fn a_search_announces_its_time_limit() {
+    let search = s3mq("capacity --max-rate 10 --duration 2 --max-seconds 150").run();
 
-    tune.exits(0);
-    texts.push(lines_with(&tune.stdout, "s3mq bench"));
-    tune.check(
-        tune.stdout
-            .ends_with("\nReport: tune-results/report.html\n"),
-        "the answer isn't last",
-    );
-    // The answer says why the cheaper interval lost. Nine commits decide nothing.
-    texts.push(without_figures(&lines_with(&tune.said(), "p99 < 2 s is")));
-    texts.push(without_figures(&tune.verdict()));
-
-    let page = tune.read("tune-results/report.html");
-    texts.push(without_figures(headline(&page)));
-    tune.then("report tune-results").exits(0);
-    tune.check(
-        tune.read("report.html") == page,
-        "the files alone give another report",
-    );
-    tune.read("tune-results/50ms/1000.json");
-
-    let unreachable =
-        "tune --rate 1000 --seconds-to-stream 1 --commit-intervals 50ms --quiet --slo achieved>1k";
-    texts.push(s3mq(unreachable).run().failure(4));
-
-    snapshot!(texts);
-}
-
-#[test]
-fn group_commit_is_tried_where_several_producers_keep_a_table_busy() {
-    let tune = |flags: &str| {
-        let roles = "--producers 3 --seconds-to-stream 2 --commit-intervals 400";
-        s3mq(&format!("tune --rate 60 --quiet {roles} {flags}")).run()
-    };
-    let busy = tune("");
-    busy.exits(0).read("tune-results/400ms-group/60.json");
-
-    let report = Finished::report_text(&busy.path("tune-results"));
-    let texts = [
-        busy.verdict(),
-        lines_with(&busy.stdout, "s3mq bench"),
-        lines_with(&report, "ommit every"),
-    ];
-    snapshot!(texts.map(|text| without_figures(&text)));
-    for flags in ["--group-commit=false", "--average-rate 4.5"] {
-        let plain = tune(flags);
-        plain
-            .exits(0)
-            .check(!plain.stdout.contains("with group commit"), flags);
-    }
-}
-
-#[test]
-fn where_group_commit_is_the_default_tune_tries_without_it_too() {
-    for (flags, tried) in [("--producers 4", 2), ("--producers 2 --group-commit", 1)] {
-        let tune = s3mq(&format!(
-            "tune --rate 60 --quiet --duration 2 --commit-intervals 400 {flags}"
-        ))
-        .run();
-        assert_eq!(
-            tune.files()
-                .iter()
-                .filter(|name| name.ends_with("/60.json"))
-                .count(),
-            tried,
-            "{flags}"
-        );
-        for (name, is_on) in [("400ms", true), ("400ms-no-group", false)]
-            .into_iter()
-            .take(tried)
-        {
-            let file = tune.json(&format!("tune-results/{name}/60.json"));
-            assert_eq!(file["run"]["group_commit"], is_on, "{flags}: {name}");
-        }
-    }
-}
-
-#[test]
-fn an_undecided_choice_is_confirmed_by_a_longer_run() {
-    let tune = s3mq(
-        "tune --rate 200 --seconds-to-stream 1 --commit-intervals 100,500 --slo p50<60s --max-seconds 30",
-    )
-    .run();
-    let mut texts = vec![
-        lines_with(&tune.exits(0).stderr, "commit interval"),
-        tune.verdict(),
-        lines_with(&tune.stdout, "95% CI"),
-    ];
-    for (name, is_confirmed) in [("100ms", false), ("500ms", true)] {
-        let file = tune.json(&format!("tune-results/{name}/200.json"));
-        assert_eq!(
-            file["result"]["producer"]["planned"].as_u64() > Some(2_000),
-            is_confirmed,
-            "{name}"
-        );
-    }
-    let report = Finished::report_text(&tune.path("tune-results"));
-    texts.push(lines_with(&report, "ommit every"));
-    snapshot!(texts.iter().map(|text| without_figures(text)));
-}
-
-#[test]
-fn tune_announces_only_the_runs_that_it_may_make() {
-    let mut announcements = Vec::new();
-    for options in [
-        "--duration 40s",
-        "--duration 40s --consumer-pause 5s",
-        "--duration auto",
-    ] {
-        let tune = s3mq(&format!(
-            "tune --rate 10 --commit-intervals 100,500 --slo p50<60s {options}"
-        ));
-
-        let stopped = tune.env("SIMULATION_SIGTERM_AT", "5").run();
-
-        let words: Vec<_> = stopped.exits(130).stderr.split_whitespace().collect();
-        let text = words.join(" ");
-        let (announcement, _) = text.split_once(" commit interval").unwrap();
-        announcements.push(format!("{options}: {announcement}"));
-    }
-    snapshot!(announcements);
+    let announcement = "the runs send for at most 3 minutes (--max-seconds)";
+    search.check(search.exits(0).stderr.contains(announcement), announcement);
 }
 
 #[test]
 fn an_interrupted_confirmation_leaves_the_earlier_result() {
-    let tune =
-        s3mq("tune --rate 2000 --seconds-to-stream 1 --commit-intervals 500 --slo p99<60s --quiet");
-    let tune = tune.env("SIMULATION_SIGTERM_AT", "8").run();
+    let search = s3mq("capacity --max-rate 200 --duration 4 --commit-interval 200ms --quiet");
+
+    let search = search.env("SIMULATION_SIGTERM_AT", "10").run();
+
     // The confirmation had begun.
-    tune.exits(130).read("tune-results/500ms/2000.csv.partial");
-    snapshot!([without_figures(&tune.verdict())]);
-    tune.check(
-        tune.read("tune-results/500ms/2000.json")
-            .contains("\"planned\": 2000"),
-        "the earlier result",
-    );
+    search.exits(130).read("capacity-results/200.csv.partial");
+    let earlier = search.json("capacity-results/200.json");
+    assert_eq!(earlier["result"]["producer"]["planned"], 800);
+    snapshot!([without_figures(&search.verdict())]);
 }
 
 #[test]
@@ -248,19 +121,6 @@ fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
 }
 
 #[test]
-fn without_an_objective_nothing_is_met() {
-    let tune = s3mq("tune --rate 100 --seconds-to-stream 4 --commit-intervals 100,500,500 --quiet")
-        .arg("--prices=own-machines=4x0.35")
-        .run();
-
-    tune.exits(0);
-    tune.check(!tune.stdout.contains(" met"), "something is met");
-    tune.check(!tune.stdout.contains("meets"), "something is met");
-    // At one price, the fewest requests win.
-    snapshot!([without_figures(&tune.verdict())]);
-}
-
-#[test]
 #[ignore = "needs Python"]
 fn decisions_follow_from_their_files() {
     let capacity =
@@ -273,18 +133,11 @@ fn decisions_follow_from_their_files() {
     );
     recompute(&capacity, "report capacity-results");
 
-    let tune = s3mq(
-        "tune --rate 3000 --seconds-to-stream 1 --commit-intervals 100,500 --slo p99<60s --max-seconds 2",
-    )
-    .run();
-    let best = tune
-        .exits(0)
-        .stdout
-        .split_whitespace()
-        .skip_while(|word| *word != "--commit-interval")
-        .nth(1);
-    let best_ms = best.unwrap().trim_end_matches("ms");
-    recompute(&tune, &format!("tune tune-results {best_ms} 60000"));
+    let bench = "bench --rate 1000 --duration 15 --commit-interval 100ms,200ms,1s --slo p50<350ms";
+    let bench = s3mq(bench).run();
+    let choice = "is 200 ms at 1,000/s";
+    bench.check(bench.exits(0).verdict().contains(choice), choice);
+    recompute(&bench, "choice benchmark-results 200 350");
 }
 
 #[test]

@@ -299,21 +299,6 @@ fn a_fit_that_can_not_be_made_is_refused() {
 }
 
 #[test]
-fn tune_tries_the_intervals_around_a_fit() {
-    let tune = s3mq(&format!("tune {TOPIC} --slo p75<1s")).run();
-
-    let mut intervals = Vec::new();
-    for name in tune.exits(0).files() {
-        if name.ends_with("/20.json") {
-            intervals.push(interval_ms(&tune.json(&name)));
-        }
-    }
-    intervals.sort_unstable();
-    assert_eq!(intervals.len(), 4, "{intervals:?}");
-    assert!(intervals[1] > 750 && intervals[3] < 1_300, "{intervals:?}");
-}
-
-#[test]
 fn a_run_with_an_objective_on_latency_lasts_until_it_is_decided() {
     let bench = |options: &str| s3mq(&format!("bench {TOPIC} {options}")).run();
 

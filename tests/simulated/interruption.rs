@@ -95,9 +95,9 @@ fn an_interrupted_search_or_set_of_runs_keeps_what_is_finished() {
             "search.csv",
         ),
         (
-            "tune --rate 1000 --commit-intervals 200,300,400",
-            "tune-results",
-            "200ms/summary.csv",
+            "bench --rate 1000 --commit-interval 200ms,300ms,400ms",
+            "benchmark-results",
+            "interval-200ms/summary.csv",
         ),
         (
             "bench --rate 1000 --repeat 9 --autocommit-duration-ms 200",
@@ -131,7 +131,7 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
         "bench --rate 1000 --duration 50",
         "bench --rate 1000 --duration auto --slo p99<60s",
         "bench --rate 1000 --duration 50 --repeat 2",
-        "tune --rate 1000 --duration 50 --commit-intervals 100,200",
+        "bench --rate 1000 --duration 50 --commit-interval 100ms,200ms",
         "capacity --duration 50",
     ];
     let errors = commands.map(|command| {
@@ -169,7 +169,7 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
         }
 
         let third =
-            s3mq("tune --rate 500 --duration 1 --commit-intervals 100 --quiet --output-dir out");
+            s3mq("bench --rate 500 --duration 1 --commit-interval 100ms --quiet --output-dir out");
         let third = third.in_directory_of(&first).run();
         third.exits(0).check(
             !third.path("out/report.partial.html").exists(),

@@ -105,6 +105,38 @@ fn one_interval_meets_an_slo_but_all_must_meet_an_assertion() {
 }
 
 #[test]
+fn an_objective_on_cost_alone_chooses_from_a_list() {
+    let bench = "bench --duration 15s --rate 100 --commit-interval 100ms,300ms --quiet";
+
+    let met = s3mq(bench).arg("--slo=cost<200").run();
+    let missed = s3mq(bench).arg("--slo=cost<20").run();
+
+    assert_mark(met.exits(0), '✓');
+    assert_mark(missed.exits(4), '✗');
+    snapshot!([met.verdict(), without_figures(&missed.verdict())]);
+}
+
+#[test]
+fn at_one_price_the_interval_with_the_fewest_requests_wins() {
+    let bench = s3mq("bench --duration 15s --rate 40 --commit-interval 200ms,500ms --quiet")
+        .args(["--prices=own-machines=4x0.35", "--slo=p50<2s"])
+        .run();
+
+    let choice = "is 500 ms at 40/s";
+    bench.check(bench.exits(0).verdict().contains(choice), choice);
+}
+
+#[test]
+fn without_an_objective_nothing_is_met() {
+    let bench = s3mq("bench --duration 4s --rate 100 --commit-interval 100ms,500ms --quiet").run();
+
+    bench.exits(0);
+    bench.check(!bench.stdout.contains(" met"), "something is met");
+    bench.check(!bench.stdout.contains("meets"), "something is met");
+    snapshot!([without_figures(&bench.verdict())]);
+}
+
+#[test]
 fn an_assertion_that_a_dearer_interval_leaves_undecided_is_not_called_met() {
     // With 200 ms, p50 is just above 100 ms.
     let options = "--duration 15s --rate 37 --arrival poisson --commit-interval 200ms,1s";
@@ -145,11 +177,8 @@ fn lists_come_from_flags_variables_and_files() {
 
     let plan = run_after(&bench, "bench --config a.toml --json --dry-run --rate 7");
     assert_eq!(json_runs(&plan), ["7/200", "7/500"]);
-    run_after(
-        &bench,
-        "tune --config a.toml --rate 20 --commit-intervals 100",
-    )
-    .exits(0);
+    let search = "capacity --config a.toml --max-rate 20 --commit-interval 100ms";
+    run_after(&bench, search).exits(0);
 
     fs::write(bench.path("c.toml"), "commit-interval = [1, 500]").unwrap();
     let refused = run_after(&bench, "bench --rate 1 --config c.toml");
@@ -289,7 +318,8 @@ fn each_interval_is_compared_with_itself() {
     let bench = format!("{ONE_RATE} --repeat 5 --commit-interval 200ms,500ms --output-dir");
     let gate = "--fail-on p50>30%";
     let old = s3mq(&format!("{bench} old")).run();
-    run_after(old.exits(0), &format!("{bench} new --baseline old {gate}")).exits(0);
+    run_after(old.exits(0), &format!("{bench} new")).exits(0);
+    run_after(&old, &format!("compare old new {gate}")).exits(0);
 
     // Only the short interval gets slower. It stays faster than the long interval.
     for run in 1..=5 {

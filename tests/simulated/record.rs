@@ -2,9 +2,12 @@
 
 use std::fs;
 
-use crate::generated::endings::{SLOW_PREFIX, losing_a_commit, refusing_uploads};
+use serde_json::{Value, json};
+
+use crate::generated::endings::{losing_a_commit, refusing_uploads};
 use crate::support::excerpts::lines_with;
 use crate::support::harness::{Finished, s3mq};
+use crate::support::releases::{self, copy_results, released};
 
 const BENCH: &str = "bench --duration 2 --commit-interval 200ms --quiet";
 const RECORD: &str = "benchmark-results/bench.record";
@@ -69,36 +72,73 @@ fn a_failure_shows_in_a_part_of_the_results_and_in_a_group() {
     }
 }
 
+/// What `bench --baseline base --fail-on 'p50>10%'` of 0.3.0 recorded if the limit held.
+fn passed_baseline() -> Value {
+    let record = releases::json(&released("8fa37ef5", "baseline/bench.record"));
+    let mut baseline = record["baseline"].clone();
+    baseline["fail_on"] = json!(["p50>10%"]);
+    baseline["comparison"]["verdict"] =
+        "No significant difference between the baseline and this bench.".into();
+    baseline["comparison"]["figures"][0]["interval"] = "-1.0 % to +5.7 %".into();
+    baseline
+}
+
+/// What the same bench recorded if the limit failed.
+fn failed_baseline() -> Value {
+    let mut baseline = passed_baseline();
+    baseline["comparison"]["verdict"] =
+        "Compared with the baseline, this bench is worse in p50.".into();
+    baseline["comparison"]["failures"] = json!(["rate 100: 'p50>10%' fails"]);
+    baseline
+}
+
+fn record_baseline(command: &Finished, directory: &str, baseline: Value) {
+    let file = format!("{directory}/bench.record");
+    let mut record = command.json(&file);
+    record["baseline"] = baseline;
+    fs::write(command.path(&file), record.to_string()).unwrap();
+}
+
 #[test]
-fn a_report_shows_the_failed_gate_after_the_baseline_is_gone() {
-    let bench = format!("{BENCH} --rate 40 --repeat 5 --faults faults.toml");
-    let old = with_faults(&format!("{bench} --output-dir old"), SLOW_PREFIX);
-    let gated = format!("{bench} --baseline old --fail-on p50>10%");
-    let passed = old.then(&gated);
-    let failed = old.then(&format!("{gated} --prefix slow"));
-    fs::remove_dir_all(old.path("old")).unwrap();
+fn a_report_shows_the_gate_of_a_stored_baseline() {
+    let first = s3mq("--version").run();
+    copy_results("8fa37ef5", "baseline", &first.path("old"));
+
+    record_baseline(&first, "old", passed_baseline());
+    let passed = first.then("report old");
+    record_baseline(&first, "old", failed_baseline());
+    let failed = first.then("report old");
+
     for file in ["report.md", "report.html"] {
-        let text = old.then(&format!("report -o {file}")).exits(0).read(file);
-        for words in ["with the baseline “old”", "limit: --fail-on", "95% CI"] {
-            failed.check(text.contains(words), words);
+        let report = first.then(&format!("report old -o {file}"));
+        let text = report.exits(0).read(file);
+        for words in ["with the baseline “base”", "limit: --fail-on", "95% CI"] {
+            report.check(text.contains(words), words);
         }
     }
-    for (bench, words) in [
+    for (report, words) in [
         (&passed, "The limits of --fail-on hold."),
-        (&failed, "--fail-on: rate 40: 'p50>10%' fails"),
+        (&failed, "--fail-on: rate 100: 'p50>10%' fails"),
     ] {
-        bench.check(bench.stdout.contains(words), words);
+        let text = report.exits(0).stdout.replace("\n  ", " ");
+        report.check(text.contains(words), words);
     }
-    snapshot!([passed.exits(0), failed.exits(4)].map(|bench| bench.marked_headline().unwrap()));
+    snapshot!([passed, failed].map(|report| report.marked_headline().unwrap()));
 }
+
+/// A fault rule that slows down the benches with `--prefix slow`.
+const SLOW_PREFIX: &str =
+    "[[rule]]\nmethod = 'GET'\nkey = 'slow/*.parquet'\naction = 'delay'\ndelay_ms = 300\n";
 
 #[test]
 fn only_the_second_sets_regression_marks_a_comparison() {
     let bench = format!("{BENCH} --rate 40 --repeat 5 --faults faults.toml");
     let good = with_faults(&format!("{bench} --output-dir good"), SLOW_PREFIX);
-    let gate = "--baseline good --fail-on p50>10%";
-    good.then(&format!("{bench} {gate} --prefix slow --output-dir broken"))
-        .exits(4);
+    good.then(&format!("{bench} --prefix slow --output-dir broken"))
+        .exits(0);
+    let gated = good.then("compare good broken --fail-on p50>10%");
+    gated.exits(4).complains(&["rate 40: 'p50>10%' fails"]);
+    record_baseline(&good, "broken", failed_baseline());
 
     let mended = good.then("report --markdown broken good");
     mended.check(mended.stdout.starts_with("**✓"), "the mark");
@@ -123,7 +163,6 @@ fn a_command_moves_the_results_of_an_earlier_one_whole() {
     let commands = [
         "bench --rates 20,40",
         "capacity --max-rate 40",
-        "tune --rate 40 --commit-intervals 200",
         "bench --rate 40 --commit-interval 200ms,1s --repeat 2",
         "bench --rate 40 --repeat 2",
         "bench --rate 40",
@@ -155,14 +194,12 @@ fn a_command_moves_the_results_of_an_earlier_one_whole() {
 }
 
 #[test]
-fn a_moved_folder_is_a_baseline_but_never_a_repetition() {
+fn a_moved_folder_can_be_compared_but_is_never_a_repetition() {
     let command = format!("{BENCH} --rate 40 --output-dir out");
     let first = s3mq(&command).run();
     let folder = moved_to(&first.then(&command));
 
-    first
-        .then(&format!("{command} --baseline {folder}"))
-        .exits(0);
+    first.then(&format!("compare {folder} out")).exits(0);
 
     first.then("report out/earlier").exits(2);
 }
@@ -333,17 +370,17 @@ fn the_flag_repeat_keeps_resume_in_a_file() {
 }
 
 #[test]
-fn a_baseline_matches_variants_by_value() {
-    let bench = format!("{BENCH} --rate 20 --repeat 5");
-    let old = s3mq(&format!(
-        "{bench} --vary message-size=100B,1KB --output-dir old"
-    ))
-    .run();
-    let gated = format!("{bench} --baseline old --fail-on p50>10%");
-    old.then(&format!("{gated} --vary message-size=1000B,100"))
+fn a_comparison_matches_variants_by_value() {
+    let bench = format!("{BENCH} --rate 20 --repeat 5 --vary message-size");
+    let old = s3mq(&format!("{bench}=100B,1KB --output-dir old")).run();
+    old.then(&format!("{bench}=1000B,100 --output-dir same"))
         .exits(0);
-    let lacking = old.then(&format!("{gated} --vary message-size=1KB,2KB"));
-    lacking.exits(2).complains(&["lacks message-size=100B"]);
+    old.then(&format!("{bench}=1KB,2KB --output-dir other"))
+        .exits(0);
+
+    old.then("compare old same --fail-on p50>10%").exits(0);
+    let lacking = old.then("compare old other --fail-on p50>10%");
+    lacking.exits(4).complains(&["message-size=100B"]);
 }
 
 /// Deletes the results of the rate 40 from all five repetitions in a directory.

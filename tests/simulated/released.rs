@@ -1,15 +1,18 @@
 //! Benches that build on the results of releases (CHANGELOG.md).
 
+use std::fs;
+
+use serde_json::{Value, json};
+
 use crate::support::excerpts::lines_with;
-use crate::support::harness::s3mq;
-use crate::support::releases::{RELEASES, copy_results, with_results};
+use crate::support::harness::{Finished, files_below, s3mq};
+use crate::support::releases::{RELEASES, copy_results, released, with_results};
 
 #[test]
-fn released_results_are_a_baseline() {
-    let bench = with_results("bench --rate 100 --seconds-to-stream 3 --quiet --baseline")
-        .arg(RELEASES.join(","))
-        .run();
-    bench.exits(0);
+fn released_results_are_compared_and_merged_with_new_ones() {
+    let bench = with_results("bench --rate 100 --seconds-to-stream 3 --quiet").run();
+    let compare_all = format!("compare {} benchmark-results", RELEASES.join(","));
+    bench.exits(0).then(&compare_all).exits(0);
     for release in &RELEASES[1..] {
         let merge = s3mq(&format!(
             "merge {release}/100.hlog benchmark-results/100.hlog"
@@ -59,7 +62,51 @@ fn results_of_a_model_before_its_refit_open_but_are_not_mixed_with_new_ones() {
     run("compare old benchmark-results --force").exits(0);
     snapshot!([
         run("compare old benchmark-results").failure(2),
-        run(&format!("{bench} --baseline old")).failure(2),
         run(&format!("{bench} --resume --output-dir old")).failure(2),
     ]);
+}
+
+/// A command whose directory has a copy of the tuning of 0.3.0, in `tuning`.
+fn with_tuning() -> Finished {
+    let command = s3mq("--version").run();
+    let original = released("8fa37ef5", "tuning");
+    for name in files_below(&original) {
+        let copy = command.path("tuning").join(&name);
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(original.join(&name), copy).unwrap();
+    }
+    command
+}
+
+fn set_field(command: &Finished, file: &str, pointer: &str, value: Value) {
+    let mut document = command.json(file);
+    *document.pointer_mut(pointer).unwrap() = value;
+    fs::write(command.path(file), document.to_string()).unwrap();
+}
+
+#[test]
+fn a_stored_tuning_that_missed_its_objective_is_marked_so() {
+    let copy = with_tuning();
+    let objective = json!(["sustained", "cost < $1 a month"]);
+    set_field(&copy, "tuning/bench.record", "/objective", objective);
+
+    let report = copy.then("report tuning");
+
+    let headline = report.exits(0).marked_headline().unwrap();
+    assert!(headline.starts_with('✗'), "{headline}");
+}
+
+#[test]
+fn a_stored_tuning_tells_an_interval_with_group_commit_from_one_without() {
+    let copy = with_tuning();
+    let file = "tuning/100ms/1000.json";
+    set_field(&copy, file, "/run/autocommit_duration_ms", 300.into());
+    set_field(&copy, file, "/run/group_commit", true.into());
+    set_field(&copy, file, "/run/chooses_group_commit", false.into());
+
+    let report = copy.then("report --markdown tuning");
+
+    let rows = lines_with(&report.exits(0).stdout, "| 300 ms");
+    assert_eq!(rows.lines().count(), 2, "{report}");
+    assert_eq!(lines_with(&rows, "group").lines().count(), 1, "{report}");
 }

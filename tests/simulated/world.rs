@@ -1,9 +1,8 @@
 //! Several commands around one store, as simulated processes of a `#[s3mq_testkit::test]`.
 //!
 //! They share the statics and the working directory of the test program. So give them absolute
-//! paths, and run `tune` and anything with `--config` or `--json` through the harness's `s3mq`,
-//! which starts a world for each command. `send` and `receive` use the real standard streams, and
-//! can't run here.
+//! paths, and run anything with `--config` or `--json` through the harness's `s3mq`, which starts a
+//! world for each command. `send` and `receive` use the real standard streams, and can't run here.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Fleets whose hosts are killed or frozen, and fleets that tune or print JSON.
+//! Fleets whose hosts are killed or frozen, and fleets that search or print JSON.
 
 use std::time::Duration;
 
@@ -10,30 +10,27 @@ use crate::support::harness::{self, Running};
 use crate::support::snapshots::masked;
 use crate::support::store::Store;
 
-/// `tune` needs a sustained rate. It keeps its command line in a static, so it can't share a
-/// simulated world with workers.
+/// The printed command comes from the command line, which is kept in a static. So the leader can't
+/// share a simulated world with workers.
 #[test]
-fn tune_keeps_its_workers_for_all_settings() {
+fn a_search_keeps_its_workers_for_all_runs() {
     let store = Store::start();
     let _workers = ["a", "b"].map(|name| worker(&store, name).spawn());
-    let tuned = leader(
-        &store,
-        "tune --rate 100 --seconds-to-stream 2 --commit-intervals 250ms,500ms",
-    )
-    .run();
-    let command = fetch_report(&store, &tuned);
+    let options = "--max-rate 100 --seconds-to-stream 2 --commit-interval 250ms";
+
+    let search = leader(&store, &format!("capacity {options}")).run();
+
+    let path = search.exits(0).read("capacity-results/search.csv");
+    let runs = path.lines().filter(|line| line.starts_with("100,"));
+    search.check(runs.count() == 2, &path);
     assert_eq!(
-        command,
+        fetch_report(&store, &search),
         format!("report {RUN} --endpoint {}", store.endpoint())
     );
-    let stored = store
-        .keys()
-        .iter()
-        .filter(|key| key.ends_with("/100.json"))
-        .count();
-    tuned
-        .exits(0)
-        .check(stored == 2, "not both settings are stored");
+    let keys = store.keys();
+    for name in ["/100.json", "/search.csv"] {
+        search.check(keys.iter().any(|key| key.ends_with(name)), name);
+    }
 }
 
 /// `--json` is kept in a static too.

@@ -152,8 +152,8 @@ fn an_interrupted_search_or_set_of_runs_ends_in_time() {
             "capacity-results/search.csv",
         ),
         (
-            "tune --rate 1000 --commit-intervals 50,100,200",
-            "tune-results/50ms/summary.csv",
+            "bench --rate 1000 --commit-interval 50ms,100ms,200ms",
+            "benchmark-results/interval-50ms/summary.csv",
         ),
         (
             "bench --rate 1000 --repeat 9 --autocommit-duration-ms 50",

@@ -283,4 +283,14 @@ mod tests {
             Self::of_flags("")
         }
     }
+
+    #[test]
+    fn group_commit_does_not_suit_a_topic_that_is_quiet_on_average() {
+        let mut deployment = Deployment::of_flags("--producers 3 --autocommit-duration-ms 400");
+        let peak = "60".parse().unwrap();
+        assert!(deployment.suits_group_commit(peak));
+
+        deployment.average_rate = Some("4.5".parse().unwrap());
+        assert!(!deployment.suits_group_commit(peak));
+    }
 }

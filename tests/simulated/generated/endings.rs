@@ -7,7 +7,7 @@ use rand::prelude::*;
 
 use super::scenario::pick;
 use crate::generated::seeds;
-use crate::support::harness::{Finished, s3mq};
+use crate::support::harness::{Finished, S3mq, s3mq};
 
 const RUN_SECONDS: f64 = 2.0;
 
@@ -27,9 +27,10 @@ pub(crate) fn refusing_uploads(rate: u32) -> String {
     )
 }
 
-/// A fault rule that slows down the benches with `--prefix slow`.
-pub(crate) const SLOW_PREFIX: &str =
-    "[[rule]]\nmethod = 'GET'\nkey = 'slow/*.parquet'\naction = 'delay'\ndelay_ms = 300\n";
+fn with_faults(command: S3mq, rules: &str) -> Finished {
+    fs::write(command.path("faults.toml"), rules).unwrap();
+    command.arg("--faults=faults.toml").run()
+}
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Ending {
@@ -39,18 +40,16 @@ enum Ending {
     Interrupted,
     Killed,
     FailedAssertion,
-    Regression,
 }
 
 impl Ending {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 6] = [
         Self::Finished,
         Self::FailedRole,
         Self::LostCommit,
         Self::Interrupted,
         Self::Killed,
         Self::FailedAssertion,
-        Self::Regression,
     ];
 
     fn exit_code(self) -> i32 {
@@ -58,7 +57,7 @@ impl Ending {
             Self::Finished => 0,
             Self::FailedRole => 1,
             Self::LostCommit => 3,
-            Self::FailedAssertion | Self::Regression => 4,
+            Self::FailedAssertion => 4,
             Self::Interrupted => 130,
             Self::Killed => 137,
         }
@@ -95,20 +94,14 @@ impl Experiment {
             ],
         );
         let mut faulty_rate = 40;
-        let command = match random.random_range(0..5) {
-            _ if ending == Ending::Regression => format!("bench --rate 40 --repeat 5 {varied}"),
-            0 => "capacity --max-rate 40 --commit-interval 200ms".to_owned(),
-            1 => "tune --rate 40 --commit-intervals 200,250".to_owned(),
-            _ => {
-                faulty_rate = pick(random, &[20, 40, 40]);
-                format!(
-                    "bench --rates 20,40 --repeat {} {varied}",
-                    pick(random, &[1, 1, 2])
-                )
-            }
-        };
+        let mut command = "capacity --max-rate 40 --commit-interval 200ms".to_owned();
+        if random.random_bool(0.7) {
+            faulty_rate = pick(random, &[20, 40, 40]);
+            let repeat = pick(random, &[1, 1, 2]);
+            command = format!("bench --rates 20,40 --repeat {repeat} {varied}");
+        }
         Self {
-            command: format!("{command} --duration {RUN_SECONDS} --faults faults.toml"),
+            command: format!("{command} --duration {RUN_SECONDS}"),
             ending,
             faulty_rate,
             // Every command makes at least two runs.
@@ -119,12 +112,6 @@ impl Experiment {
 
     fn play(&self) -> Finished {
         let first = s3mq("--version").run();
-        let faults = match self.ending {
-            Ending::FailedRole => refusing_uploads(self.faulty_rate),
-            Ending::LostCommit => losing_a_commit(self.faulty_rate),
-            _ => SLOW_PREFIX.to_owned(),
-        };
-        fs::write(first.path("faults.toml"), faults).unwrap();
         if self.has_earlier_results {
             first
                 .then("bench --rates 7,40 --duration 2 --commit-interval 200ms --output-dir out")
@@ -139,15 +126,9 @@ impl Experiment {
             Ending::Interrupted => command.env("SIMULATION_SIGTERM_AT", &seconds).run(),
             Ending::Killed => command.env("SIMULATION_SIGKILL_AT", &seconds).run(),
             Ending::FailedAssertion => command.arg("--assert=achieved>1000").run(),
-            Ending::Regression => {
-                first
-                    .then(&format!("{} --output-dir old", self.command))
-                    .exits(0);
-                command
-                    .args(["--prefix=slow", "--baseline=old", "--fail-on=p50>10%"])
-                    .run()
-            }
-            _ => command.run(),
+            Ending::FailedRole => with_faults(command, &refusing_uploads(self.faulty_rate)),
+            Ending::LostCommit => with_faults(command, &losing_a_commit(self.faulty_rate)),
+            Ending::Finished => command.run(),
         }
     }
 
@@ -195,7 +176,7 @@ impl Experiment {
 
 #[test]
 fn seeds_a_command_and_its_report_say_how_it_ended() {
-    for seed in seeds(0..7) {
+    for seed in seeds(0..6) {
         let experiment = Experiment::draw(seed);
         println!("{experiment:?}");
         experiment.judge(&experiment.play());

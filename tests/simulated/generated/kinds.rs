@@ -41,9 +41,8 @@ fn draw_command(random: &mut SmallRng) -> String {
         ),
         pick(random, &["", "--repeat 2"]),
     );
-    let tune = "tune --rate 20 --commit-intervals 200,400 --max-seconds 4";
     let capacity = "capacity --max-rate 20 --commit-interval 200ms --max-seconds 12";
-    let command = pick(random, &[&bench, &bench, &bench, tune, capacity]);
+    let command = pick(random, &[&bench, &bench, &bench, &bench, capacity]);
     format!(
         "{command} --duration 4 --no-hedging --quiet {}",
         pick(random, &GATES)

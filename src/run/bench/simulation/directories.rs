@@ -32,11 +32,7 @@ fn config_in(year: u32, directory: &Path, rates: &str) -> Config {
     config
 }
 
-fn run_command(
-    kind: CommandKind,
-    variants: Vec<Config>,
-    command: impl AsyncFnOnce(&mut Session) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+fn bench_of(variants: Vec<Config>, options: SweepOptions) -> Result<(), Failure> {
     let memory = Memory::default();
     let config = variants[0].clone();
     s3mq_testkit::run(async {
@@ -53,20 +49,14 @@ fn run_command(
             variants,
             transports: vec![Box::new(memory.clone())],
             launcher: Box::new(Fake(move |actor: Actor| actor.play(memory.clone()))),
-            recorder: Recorder::new(kind, &config, str::to_owned),
+            recorder: Recorder::new(CommandKind::Bench, &config, str::to_owned),
             stop: CancellationToken::new(),
             console: Console::new(true),
             _output_lock: tempfile::tempfile().unwrap(),
             _payloads: Vec::new(),
         };
-        let ran = command(&mut session).await;
+        let ran = sweep::run(&mut session, options).await;
         session.end(ran).await
-    })
-}
-
-fn bench_of(variants: Vec<Config>, options: SweepOptions) -> Result<(), Failure> {
-    run_command(CommandKind::Bench, variants, async |session| {
-        sweep::run(session, options).await
     })
 }
 
@@ -225,6 +215,20 @@ fn a_resumed_sweep_is_reported_and_judged_with_all_of_its_rates() {
         Exit::AssertionFailed
     );
     assert_eq!(reported(directory.path()), ["100", "200", "300"]);
+}
+
+#[test]
+fn benches_of_the_same_second_are_moved_to_folders_of_their_own() {
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path();
+
+    bench(out, "100", 2);
+    bench(out, "200", 1);
+    bench(out, "300", 1);
+
+    assert_eq!(reported(out), ["300"]);
+    assert!(out.join("earlier/2030-01-01T000000Z/2/100.json").exists());
+    assert!(out.join("earlier/2030-01-01T000001Z/200.json").exists());
 }
 
 #[test]

@@ -64,20 +64,19 @@ fn each_transport_is_repeated_with_its_own_variants_and_compared() {
     let bench = "bench --rate 100 --duration 0.5 --vary data-compression=none,zstd \
                  --vary kafka-config=linger.ms=0,linger.ms=9";
     let old = both(bench);
-    let baseline = old.exits(0).path("benchmark-results");
-    let new = both(&format!(
-        "{bench} --repeat 2 --baseline {}",
-        baseline.display()
-    ));
+    let old_results = old.exits(0).path("benchmark-results");
+    let new = both(&format!("{bench} --repeat 2"));
     // The compression belongs to the topic, so Kafka has four variants and the store two.
     assert_eq!(new.exits(0).rows("summary.csv").len(), 12);
     let variant = "data-compression-zstd_kafka-config-linger.ms-9_kafka";
     let result = new.json(&format!("benchmark-results/{variant}/2/100.json"));
     assert_eq!(result["run"]["kafka"]["settings"]["linger.ms"], "9");
-    new.check(
-        new.said().contains("Comparison with the baseline"),
-        "no comparison",
-    );
+    let compared = new.then(&format!(
+        "compare {} benchmark-results",
+        old_results.display()
+    ));
+    let has_figures = compared.exits(0).stdout.contains("achieved");
+    compared.check(has_figures, "no comparison");
     broker.has_only(&[]);
 }
 
