@@ -79,9 +79,7 @@ pub(crate) enum ClientLimit {
     #[strum(to_string = "a producer's upload window was at its largest; use more --producers")]
     UploadWindow,
     /// A consumer had as many bytes in flight as it may.
-    #[strum(
-        to_string = "a consumer's download window was at its largest; use more --tables and --producers"
-    )]
+    #[strum(to_string = "a consumer's download window was at its largest")]
     DownloadWindow,
     /// The processors were busy, mostly with the roles and any embedded store.
     #[strum(to_string = "s3mq and any store on its machine kept all processors busy")]

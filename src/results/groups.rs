@@ -3,7 +3,6 @@
 //! group, and any other consumer is a group of one.
 
 use std::collections::BTreeMap;
-use std::iter::Sum;
 use std::ops::AddAssign;
 
 use schemars::JsonSchema;
@@ -11,32 +10,25 @@ use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
 use super::events::ConsumerSummary;
-use crate::spec::Assignment;
 use s3mq_queue::SubscriptionName;
 
-/// The number of messages that every group has received, given the assignment and the message count
-/// of each consumer.
-pub(crate) fn received_by_all<Count>(consumers: impl Iterator<Item = (Assignment, Count)>) -> Count
+/// The number of messages that every group has received, given the group and the message count of
+/// each consumer.
+pub(crate) fn received_by_all<Count>(consumers: impl Iterator<Item = (usize, Count)>) -> Count
 where
-    Count: Copy + Default + PartialOrd + AddAssign + Sum,
+    Count: Copy + Default + PartialOrd + AddAssign,
 {
-    let mut received_by_assignment: BTreeMap<Assignment, Count> = BTreeMap::new();
-    for (assignment, messages) in consumers {
-        *received_by_assignment.entry(assignment).or_default() += messages;
+    let mut received_by_group: BTreeMap<usize, Count> = BTreeMap::new();
+    for (group, messages) in consumers {
+        *received_by_group.entry(group).or_default() += messages;
     }
-
-    // For each table, take the count of the group that has received the fewest messages.
-    let mut fewest_by_table = BTreeMap::new();
-    for (assignment, messages) in received_by_assignment {
-        let fewest = fewest_by_table.entry(assignment.table).or_insert(messages);
-        if messages < *fewest {
-            *fewest = messages;
-        }
-    }
-    fewest_by_table.into_values().sum()
+    received_by_group
+        .into_values()
+        .reduce(|a, b| if b < a { b } else { a })
+        .unwrap_or_default()
 }
 
-/// What the consumers of one subscription received together, on all tables.
+/// What the consumers of one subscription received together.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct SubscriptionReport {
     /// The subscription's name, as it was given.

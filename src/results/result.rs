@@ -328,7 +328,7 @@ impl RunInfo {
 }
 
 /// The number of messages that the producers of `table` were asked to send.
-pub(crate) fn planned_for_table(producers: &[Process<Produced>], table: u16) -> u64 {
+fn planned_for_table(producers: &[Process<Produced>], table: u16) -> u64 {
     producers
         .iter()
         .filter(|producer| producer.table == table)
@@ -367,7 +367,8 @@ pub(crate) struct Process<Account> {
     pub name: String,
     /// The process's number within its role, counted from 1.
     pub number: u16,
-    /// The number of the table that the process wrote to or read, counted from 1.
+    /// The number of the table that the process wrote to or read. It is 1 unless `run.tables` is
+    /// more.
     pub table: u16,
     /// What the process reported.
     #[serde(flatten)]

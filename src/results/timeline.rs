@@ -12,7 +12,6 @@ use crate::base::measure::{
 use crate::results::events::{Averaged, ReceivedInterval, SentInterval};
 use crate::results::groups::received_by_all;
 use crate::results::result::{BesidePause, PauseEffect};
-use crate::spec::Assignment;
 
 /// The figures of one interval of the timeline, merged over all processes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -136,7 +135,7 @@ impl PauseLatencies {
 
 /// A consumer's cumulative message count and its lag, as of the last closed interval.
 struct ConsumerProgress {
-    assignment: Assignment,
+    group: usize,
     messages: u64,
     lag_us: Option<i64>,
     /// The index of the interval in which the consumer lost its lease, if it has.
@@ -166,11 +165,11 @@ pub(crate) struct WholeTimeline {
 }
 
 impl Timeline {
-    /// Creates an empty timeline. `consumers` gives the table and the group of each consumer.
+    /// Creates an empty timeline. `groups` gives the group of each consumer.
     pub(crate) fn new(
         interval: Duration,
         percentiles: Percentiles,
-        consumers: impl Iterator<Item = Assignment>,
+        groups: impl Iterator<Item = usize>,
         sections: Sections,
     ) -> Self {
         Self {
@@ -180,9 +179,9 @@ impl Timeline {
             first_index: None,
             sent: 0,
             overdue: 0,
-            consumers: consumers
-                .map(|assignment| ConsumerProgress {
-                    assignment,
+            consumers: groups
+                .map(|group| ConsumerProgress {
+                    group,
                     messages: 0,
                     lag_us: None,
                     left_in: None,
@@ -383,7 +382,7 @@ impl Timeline {
         let mut largest_us = None;
         for consumer in &self.consumers {
             let is_successor = |other: &ConsumerProgress| {
-                other.assignment == consumer.assignment && !other.has_left_before(index)
+                other.group == consumer.group && !other.has_left_before(index)
             };
             let is_replaced =
                 consumer.has_left_before(index) && self.consumers.iter().any(is_successor);
@@ -399,7 +398,7 @@ impl Timeline {
         let received = self
             .consumers
             .iter()
-            .map(|consumer| (consumer.assignment, consumer.messages));
+            .map(|consumer| (consumer.group, consumer.messages));
         self.sent.saturating_sub(received_by_all(received))
     }
 
@@ -408,11 +407,11 @@ impl Timeline {
     fn mean_backlog(&self, interval: &Interval) -> f64 {
         let mut received = Vec::new();
         for consumer in &self.consumers {
-            received.push((consumer.assignment, consumer.messages as f64));
+            received.push((consumer.group, consumer.messages as f64));
         }
         for report in &interval.consumer_reports {
-            let assignment = self.consumers[report.consumer].assignment;
-            received.push((assignment, report.mean_messages));
+            let group = self.consumers[report.consumer].group;
+            received.push((group, report.mean_messages));
         }
         let sent = self.sent as f64 + interval.mean_sent;
         (sent - received_by_all(received.into_iter())).max(0.0)
@@ -488,14 +487,10 @@ mod tests {
         }
     }
 
-    /// A timeline with one consumer for each entry of `tables`, each in a group of its own.
-    fn timeline(tables: &[u16]) -> Timeline {
-        let consumers = tables
-            .iter()
-            .enumerate()
-            .map(|(group, &table)| Assignment { table, group });
+    /// A timeline with this many consumers, each in a group of its own.
+    fn timeline(consumers: usize) -> Timeline {
         let sections = Sections::new(SECOND, Pacing::Even);
-        Timeline::new(SECOND, Percentiles::default(), consumers, sections)
+        Timeline::new(SECOND, Percentiles::default(), 0..consumers, sections)
     }
 
     /// The main columns of each row, so that a test can write what it expects as a table.
@@ -515,7 +510,7 @@ mod tests {
 
     #[test]
     fn merges_intervals_by_time_and_fills_gaps_with_zeros() {
-        let mut timeline = timeline(&[1]);
+        let mut timeline = timeline(1);
         for interval in [
             received(8, 0, None),
             received(11, 120, Some(300_000)),
@@ -546,16 +541,12 @@ mod tests {
     }
 
     #[test]
-    fn the_backlog_is_that_of_the_slowest_consumer_of_each_table() {
-        // Two consumers on each of two tables; the second of table 1 has nothing.
-        let mut timeline = timeline(&[1, 2, 1, 2]);
+    fn the_backlog_is_that_of_the_slowest_consumer() {
+        let mut timeline = timeline(2);
         timeline.sent(sent(0, 100).into());
         timeline.sent(sent(0, 100).into());
-        for (consumer, messages, lag_us) in [(0, 100, 10), (1, 90, 20), (2, 0, 0), (3, 70, 30)] {
-            timeline.received(
-                consumer,
-                received(0, messages, (messages > 0).then_some(lag_us)).into(),
-            );
+        for (consumer, messages, lag_us) in [(0, 190, 10), (1, 70, 30)] {
+            timeline.received(consumer, received(0, messages, Some(lag_us)).into());
         }
         let rows = timeline.end(std::iter::empty()).rows;
         assert_eq!(flat(&rows), [(1.0, 200, 260, 130, Some(30))]);
@@ -563,7 +554,7 @@ mod tests {
 
     #[test]
     fn percentiles_come_from_merged_histograms() {
-        let mut timeline = timeline(&[1, 1]);
+        let mut timeline = timeline(2);
         timeline.sent(sent(0, 6).into());
         for (consumer, us) in [(0, [10, 20, 30]), (1, [500, 600, 700])] {
             let latencies = latencies(&us);
@@ -591,7 +582,7 @@ mod tests {
 
     #[test]
     fn separates_latencies_during_a_pause_from_the_rest() {
-        let mut timeline = timeline(&[1, 1]);
+        let mut timeline = timeline(2);
         for index in 0..9 {
             let us = 1_000 * (index + 1);
             timeline.sent(
@@ -658,7 +649,7 @@ mod tests {
 
     #[test]
     fn a_closed_interval_holds_no_histogram() {
-        let mut timeline = timeline(&[1]);
+        let mut timeline = timeline(1);
         for index in 0..1_000 {
             timeline.sent(sent(index, 1).into());
             timeline.close_through(index);
@@ -676,7 +667,7 @@ mod tests {
 
     #[test]
     fn nothing_sent_has_no_timeline() {
-        let mut timeline = timeline(&[1]);
+        let mut timeline = timeline(1);
         timeline.received(0, received(3, 0, None).into());
 
         let ended = timeline.end(std::iter::empty());

@@ -96,16 +96,6 @@ impl Default for Timing {
     }
 }
 
-/// A consumer's table and group. Consumers with the same assignment divide the table's messages
-/// among themselves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Assignment {
-    /// The table's number, counted from 1.
-    pub(crate) table: u16,
-    /// The group's number, counted from 0 in the order of the subscriptions.
-    pub(crate) group: usize,
-}
-
 impl RunSpec {
     /// A run of this topic, without an end.
     pub(crate) fn new(topic: Topic, target: Target) -> Self {
@@ -147,11 +137,6 @@ impl RunSpec {
         !self.subscription_names().is_empty()
     }
 
-    /// The number of the table that producer or consumer `number` uses. Both numbers count from 1.
-    pub(crate) fn table_of(&self, number: u16) -> u16 {
-        (number - 1) % self.topic.tables + 1
-    }
-
     /// The number of consumer groups, which is how many times each message is delivered. Each
     /// subscription is a group. Without subscriptions, each consumer is a group of its own.
     pub(crate) fn consumer_groups(&self) -> u16 {
@@ -161,8 +146,8 @@ impl RunSpec {
         }
     }
 
-    /// The number of consumers on each table, or in each subscription. A client without
-    /// subscriptions has one plain consumer in place of each.
+    /// The number of consumers, or of those in each subscription. A client without subscriptions
+    /// has one plain consumer in place of each.
     pub(crate) fn consumers(&self) -> u16 {
         if self.has_subscription() {
             self.topic.consumers
@@ -171,7 +156,7 @@ impl RunSpec {
         }
     }
 
-    /// How many consumers one group has on each table. They share that table's messages.
+    /// How many consumers one group has. They share the messages.
     pub(crate) fn members(&self) -> u16 {
         if self.has_subscription() {
             self.topic.consumers
@@ -180,23 +165,14 @@ impl RunSpec {
         }
     }
 
-    /// The number of consumers on one table, summed over all groups.
-    pub(crate) fn consumers_per_table(&self) -> u16 {
-        self.consumer_groups() * self.members()
-    }
-
-    /// The total number of consumers, over all groups and tables.
+    /// The total number of consumers, over all groups, and over all tables of a stored result.
     pub(crate) fn all_consumers(&self) -> u16 {
-        self.consumers_per_table() * self.topic.tables
+        self.consumer_groups() * self.members() * self.topic.tables
     }
 
-    /// The table and the group of the consumer with this number. Consumers are numbered group by
-    /// group.
-    pub(crate) fn assignment_of(&self, consumer: u16) -> Assignment {
-        let group = (consumer - 1) / (self.members() * self.topic.tables);
-        Assignment {
-            table: self.table_of(consumer),
-            group: group.into(),
-        }
+    /// The group of the consumer with this number. Consumers are numbered group by group, from 1.
+    /// Groups are counted from 0, in the order of the subscriptions.
+    pub(crate) fn group_of(&self, consumer: u16) -> usize {
+        usize::from((consumer - 1) / self.members())
     }
 }

@@ -45,23 +45,16 @@ impl RunSpec {
         Ok(self)
     }
 
-    /// Checks that the producers can be divided among the tables, and that there aren't too many
-    /// processes.
+    /// Checks that there aren't too many processes.
     pub(crate) fn check_processes(&self, max_processes: u32) -> Result<(), FlagConflict> {
         let producers = self.topic.producers;
-        let tables = self.topic.tables;
-        if !producers.is_multiple_of(tables) {
-            return Err(FlagConflict::UnevenProducers { producers, tables });
-        }
-
-        let consumers_per_table = u64::from(self.consumer_groups()) * u64::from(self.members());
-        let processes = u64::from(producers) + consumers_per_table * u64::from(tables);
+        let all_consumers = u64::from(self.consumer_groups()) * u64::from(self.members());
+        let processes = u64::from(producers) + all_consumers;
         if processes > max_processes.into() {
             return Err(FlagConflict::TooManyProcesses {
                 producers,
                 consumers: self.consumers(),
                 subscriptions: self.subscription_names().len(),
-                tables,
                 processes,
             });
         }
@@ -71,9 +64,9 @@ impl RunSpec {
     /// Sets a table's commit interval and poll interval, and its choice of group commit.
     fn resolve_commits(&mut self, timing: GivenTiming) -> Result<(), FlagConflict> {
         let interval = timing.commit_interval;
-        let producers_per_table = self.topic.producers / self.topic.tables;
+        let producers = self.topic.producers;
         if let Some(table) = self.table_mut() {
-            if producers_per_table > 1 && interval == CommitInterval::Auto {
+            if producers > 1 && interval == CommitInterval::Auto {
                 return Err(FlagConflict::SharedTableWithAuto);
             }
             table.commit_interval = interval;

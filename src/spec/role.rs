@@ -52,7 +52,7 @@ impl Kind {
             return name;
         }
 
-        let group = spec.assignment_of(number).group;
+        let group = spec.group_of(number);
         match spec.subscription_names().get(group) {
             Some(subscription) => format!("{name} ({subscription})"),
             None => name,
@@ -134,11 +134,6 @@ impl Role {
         self.kind.name_in(&self.spec, self.number)
     }
 
-    /// The number of this role's table or topic, from 1.
-    pub(crate) fn table(&self) -> u16 {
-        self.spec.table_of(self.number)
-    }
-
     /// The payload file on this host, if the bench has one.
     pub(crate) fn payload_file(&self) -> PayloadFileArgs {
         let file = self.spec.topic.payload_file.as_ref();
@@ -165,7 +160,7 @@ impl Role {
         Ok(ProducerSettings {
             producer_id: self.number.into(),
             records: records.map(Arc::new),
-            maintains_table: self.number <= self.spec.topic.tables,
+            maintains_table: self.number == 1,
             ..ProducerSettings::new(self.spec.clone(), self.anchor.clone(), schedule)
         })
     }
@@ -187,8 +182,7 @@ impl Role {
 
     /// The settings of this role as a consumer.
     pub(crate) fn consumer(&self) -> ConsumerSettings {
-        let messages_per_second = self.rate.per_second() / f64::from(self.spec.topic.tables);
-        let group = self.spec.assignment_of(self.number).group;
+        let group = self.spec.group_of(self.number);
         ConsumerSettings {
             start: self
                 .first_version
@@ -197,7 +191,7 @@ impl Role {
             wait_timeout: Seconds::MAX.as_duration(),
             pause: self.pause(),
             files: self.paths.results.clone(),
-            log_frequency: ((messages_per_second / 2.0) as u64).max(1),
+            log_frequency: ((self.rate.per_second() / 2.0) as u64).max(1),
             ..ConsumerSettings::new(self.spec.clone(), self.anchor.clone(), group)
         }
     }

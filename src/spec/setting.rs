@@ -30,6 +30,7 @@ pub(crate) enum Setting {
     IntervalSeconds,
     Producers,
     Consumers,
+    /// No option sets this. Only stored results have several tables, or vary their number.
     Tables,
     Arrival,
     Seed,
@@ -150,7 +151,7 @@ impl Setting {
             Self::IntervalSeconds => stored("interval_seconds", Seconds).fixed("1"),
             Self::Producers => stored("producers", Count).fixed("1"),
             Self::Consumers => stored("consumers", Count).fixed("1"),
-            Self::Tables => stored("tables", Count).fixed("1"),
+            Self::Tables => stored("tables", Count),
             Self::Arrival => stored("arrival", Unit::None).fixed("uniform"),
             Self::Seed => stored("seed", Count).fixed("0"),
             Self::ConsumerPause => stored("consumer_pause_seconds", Seconds),
@@ -280,6 +281,8 @@ pub(crate) fn option_of_field(field: &str) -> Option<String> {
         "subscription.more_names" => Setting::Subscription,
         // These fields don't have the values that their options take.
         "hedging" | "rows" => return None,
+        // No option sets this field.
+        "tables" => return None,
         _ => Setting::stored_in(field)?,
     };
     let unit = match setting.unit() {

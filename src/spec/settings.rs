@@ -117,8 +117,7 @@ impl ConsumerSettings {
 
     /// The number of producers on the consumer's table.
     pub(crate) fn producers(&self) -> usize {
-        let workload = &self.spec.topic;
-        usize::from(workload.producers / workload.tables)
+        self.spec.topic.producers.into()
     }
 
     /// The length of the timeline's intervals, in microseconds.

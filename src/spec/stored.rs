@@ -48,7 +48,7 @@ struct StoredTable {
     /// interval turns extra checkpoints off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     names_default_checkpoint_interval: bool,
-    /// The number of versions that are added to each table before a run. They are not measured.
+    /// The number of versions that are added to the table before a run. They are not measured.
     preload_versions: u64,
     /// The encoding of the Parquet column `data`.
     data_encoding: DataEncoding,
@@ -136,7 +136,7 @@ impl StoredTable {
 /// The parts of a topic that a run may have in another form, or not at all.
 #[derive(Serialize, Deserialize, JsonSchema)]
 struct AskedFor {
-    /// The number of consumers on each table. With subscriptions, each subscription has this many.
+    /// The number of consumers. With subscriptions, each subscription has this many.
     consumers: u16,
     #[serde(flatten)]
     features: Features,

@@ -48,7 +48,7 @@ pub(crate) enum Target {
     Kafka(KafkaInfo),
 }
 
-/// How a run's tables are written and read. `stored` describes the fields.
+/// How a run's table is written and read. `stored` describes the fields.
 #[derive(Clone, Debug)]
 pub(crate) struct TableSpec {
     pub(crate) client: ClientSpec,

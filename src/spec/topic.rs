@@ -17,11 +17,13 @@ use s3mq_queue::{DataCompression, SubscriptionName};
 /// The messages, who sends and receives them, and how they are kept.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Topic {
-    /// The number of producers on all tables together. They share the rate.
+    /// The number of producers. They share the rate.
     pub(crate) producers: u16,
-    /// The number of consumers on each table. With subscriptions, each subscription has this many.
+    /// The number of consumers. With subscriptions, each subscription has this many.
     pub(crate) consumers: u16,
-    /// The number of tables that each rate is spread over.
+    /// The number of tables that each rate was spread over. It is 1, except in some results from
+    /// before release 0.4.0. There, `producers` counts those of all tables together, and
+    /// `consumers` those of one table.
     pub(crate) tables: u16,
     /// How messages are spread over time.
     pub(crate) arrival: Arrival,
@@ -101,8 +103,7 @@ impl Topic {
     /// The most messages a second that the handlers can take, if that is less than `rate`.
     pub(crate) fn limit_of_handlers(&self, rate: Rate) -> Option<f64> {
         let subscription = self.features.subscription.as_ref()?;
-        let capacity =
-            subscription.capacity(self.consumers, self.key_count) * f64::from(self.tables);
+        let capacity = subscription.capacity(self.consumers, self.key_count);
         (capacity < rate.per_second()).then_some(capacity)
     }
 

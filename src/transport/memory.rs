@@ -27,25 +27,15 @@ pub(crate) struct Memory {
 
 #[async_trait]
 impl Transport for Memory {
-    async fn check(&self, _: &RunSpec, _: &[Rate]) -> Result<(), Failure> {
-        Ok(())
-    }
-
-    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
-        let names: Vec<_> = (1..=spec.topic.tables)
-            .map(|table| format!("{rate}/{table}"))
-            .collect();
-        let mut topics = self.topics.lock().unwrap();
-        for name in &names {
-            let log = Log {
-                entries: watch::Sender::default(),
-                copies: self.copies,
-                unlucky: self.unlucky,
-                check_time: self.check_time,
-            };
-            topics.insert(name.clone(), log);
-        }
-        Ok(names)
+    async fn prepare(&self, _: &RunSpec, rate: Rate) -> Result<String, Failure> {
+        let log = Log {
+            entries: watch::Sender::default(),
+            copies: self.copies,
+            unlucky: self.unlucky,
+            check_time: self.check_time,
+        };
+        self.topics.lock().unwrap().insert(rate.to_string(), log);
+        Ok(rate.to_string())
     }
 
     async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure> {
@@ -54,10 +44,7 @@ impl Transport for Memory {
     }
 
     async fn abandon(&self, _: &RunSpec, rate: Rate) {
-        self.topics
-            .lock()
-            .unwrap()
-            .retain(|name, _| !name.starts_with(&format!("{rate}/")));
+        self.topics.lock().unwrap().remove(&rate.to_string());
     }
 }
 

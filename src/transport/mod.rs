@@ -43,7 +43,9 @@ pub(crate) use sender::{Acknowledged, Sender, Sent};
 pub(crate) trait Transport: Send + Sync {
     /// Checks that a sweep of `rates` won't harm anyone else's data, and locks other benches out
     /// until [`release`](Self::release).
-    async fn check(&self, spec: &RunSpec, rates: &[Rate]) -> Result<(), Failure>;
+    async fn check(&self, _spec: &RunSpec, _rates: &[Rate]) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// Checks for problems that would otherwise only show once the roles run: missing permissions,
     /// and messages that are too large.
@@ -56,9 +58,9 @@ pub(crate) trait Transport: Send + Sync {
         std::future::pending().await
     }
 
-    /// Prepares the topics for the run at `rate`, and returns their names. Consumers will see no
-    /// messages of an earlier run in them.
-    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure>;
+    /// Prepares the topic for the run at `rate`, and returns its name. Consumers will see no
+    /// messages of an earlier run in it.
+    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<String, Failure>;
 
     /// Deletes the data of the run at `rate`, after that run has finished.
     async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure>;

@@ -97,10 +97,6 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
     assert!(is_near(seconds, gets / 2e3), "{gets} {seconds}");
     assert!(is_near(usd, 0.96768), "{usd}");
 
-    let [gets, _, seconds_of_two, _] = replay("--rate 100 --producers 2 --tables 2");
-    assert_eq!(gets, 4_838_400.0);
-    assert!(is_near(seconds_of_two, seconds), "{seconds_of_two}");
-
     let [_, bytes, seconds, _] = replay("--rate 10000 --message-size 1000");
     assert!((6_048e9..6_500e9).contains(&bytes), "{bytes}");
     assert!(is_near(seconds, bytes / 500e6), "{bytes} {seconds}");

@@ -216,7 +216,7 @@ fn a_file_whose_footer_is_refused_is_kept_and_stops_no_deletion() {
 #[test]
 fn a_bench_combines_with_other_settings_and_leaves_nothing() {
     let store = Store::start();
-    let many = "--producers 4 --tables 2 --consumers 2 --preload-versions 3 --keys 5";
+    let many = "--producers 4 --consumers 2 --preload-versions 3 --keys 5";
     let bench = store.s3mq(&format!(
         "{BENCH} {many} --payload-file mine --data-compression zstd"
     ));

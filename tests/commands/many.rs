@@ -1,4 +1,4 @@
-//! Several producers, consumers and tables at one rate.
+//! Several producers and consumers at one rate.
 
 use rustix::process::Signal;
 
@@ -11,13 +11,12 @@ const BENCH: &str = "bench --rate 600 --seconds-to-stream 2 --autocommit-duratio
 
 #[test]
 #[ignore = "slow"]
-fn four_producers_write_to_two_tables_that_are_emptied() {
+fn four_producers_write_to_a_preloaded_table_that_is_emptied() {
     let store = Store::start();
 
     let finished = store
         .s3mq(BENCH)
         .arg("--producers=4")
-        .arg("--tables=2")
         .arg("--raw-output")
         .arg("--preload-versions=5")
         .arg("--keep-data")
@@ -27,34 +26,22 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     finished.check(
-        counts(&result["producers"], "table") == [1, 2, 1, 2],
-        "who writes to which table",
+        counts(&result["consumers"], "received") == [1_200],
+        "all messages",
     );
     finished.check(
-        counts(&result["consumers"], "table") == [1, 2],
-        "who reads which table",
-    );
-    finished.check(
-        counts(&result["consumers"], "received") == [600, 600],
-        "each its table",
-    );
-    finished.check(
-        counts(&result["consumers"], "first_version") == [6, 6],
-        "after the preload of each",
+        counts(&result["consumers"], "first_version") == [6],
+        "after the preload",
     );
 
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
-    finished.check(
-        due_us(&finished, &["600.consumer-1", "600.consumer-2"]) == schedule,
-        "due times",
-    );
+    finished.check(due_us(&finished, &["600"]) == schedule, "due times");
 
     let is_below = |table: &str| store.keys().iter().any(|key| key.starts_with(table));
-    assert!(is_below("many/600/1/_delta_log/"), "{:?}", store.keys());
-    assert!(is_below("many/600/2/_delta_log/"), "{:?}", store.keys());
+    assert!(is_below("many/600/_delta_log/"), "{:?}", store.keys());
 
     store
-        .s3mq("bench --rate 600 --duration 1s --producers 4 --tables 2 --prefix many")
+        .s3mq("bench --rate 600 --duration 1s --producers 4 --prefix many")
         .run()
         .exits(0);
     assert!(!is_below("many/600/"), "{:?}", store.keys());
@@ -97,8 +84,7 @@ fn a_process_that_is_killed_is_named_and_none_is_left() {
 #[test]
 fn processes_that_do_not_go_together_are_refused() {
     snapshot!([
-        s3mq(BENCH).arg("--producers=3").arg("--tables=2").run().refusal(),
-        s3mq(BENCH).arg("--producers=32").arg("--consumers=9").arg("--tables=4").run().refusal(),
+        s3mq(BENCH).arg("--producers=32").arg("--consumers=36").run().refusal(),
         s3mq(BENCH).arg("--consumers=0").run().refusal(),
         s3mq(BENCH).arg("--partition-by=key").run().refusal(),
         s3mq("bench --rate 9 --producers 2 --autocommit-duration-ms auto").run().refusal(),

@@ -29,7 +29,7 @@ fn every_figure_of_several_processes_is_what_their_raw_values_give() {
             "700",
         ),
         (
-            "--producers 4 --tables 2 --keys 30 --key-distribution zipf --partition-by key",
+            "--producers 4 --keys 30 --key-distribution zipf --partition-by key",
             "800",
         ),
         (

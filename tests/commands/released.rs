@@ -223,6 +223,53 @@ fn a_stored_failure_against_a_baseline_is_still_reported() {
 }
 
 #[test]
+fn a_difference_in_tables_names_no_option() {
+    let comparison = s3mq("compare")
+        .arg(released("8fa37ef5", "results"))
+        .arg(released("8fa37ef5", "tables"))
+        .run();
+
+    let said = &comparison.exits(2).stderr;
+    comparison.check(said.contains("--producers"), "an option that differs");
+    comparison.check(said.contains(" tables"), "the tables");
+    comparison.check(!said.contains("--tables"), "no such option");
+}
+
+#[test]
+fn results_of_several_tables_are_not_resumed() {
+    let bench = s3mq(&format!(
+        "{SHORT_BENCH} --producers 2 --resume --output-dir old"
+    ));
+    copy_results("8fa37ef5", "tables", &bench.path("old"));
+
+    snapshot!([bench.run().failure(2)]);
+}
+
+#[test]
+fn a_bench_that_varied_its_tables_is_reported_but_not_resumed() {
+    let report = s3mq("report old");
+    let directory = report.path("old");
+    copy_results("8fa37ef5", "tables", &directory);
+    let variant = serde_json::json!([{ "name": "tables", "value": "2" }]);
+    let mut record = json(&directory.join("bench.record"));
+    record["sweeps"][0]["variant"] = variant.clone();
+    fs::write(directory.join("bench.record"), record.to_string()).unwrap();
+    let mut result = json(&directory.join("100.json"));
+    result["run"]["variant"] = variant;
+    fs::write(directory.join("100.json"), result.to_string()).unwrap();
+
+    let report = report.run();
+    let resumed = s3mq(&format!("{SHORT_BENCH} --resume --output-dir old"))
+        .in_directory_of(report.exits(0))
+        .run();
+
+    report.check(report.stdout.contains("tables=2"), "the variant");
+    resumed
+        .exits(2)
+        .check(resumed.stderr.contains("several tables"), "the reason");
+}
+
+#[test]
 fn the_reference_results_are_reported() {
     s3mq("report")
         .arg(concat!(

@@ -116,8 +116,8 @@ fn a_plan_names_a_crowded_table_and_counts_retention() {
         text.replace("\n  ", " ").contains(words)
     };
     assert!(says("--group-commit=false", "21 commits a second, not 160"));
-    assert!(says("--tables 1", "with group commit"));
-    assert!(!says("--tables 1", "commits a second"));
+    assert!(says("", "with group commit"));
+    assert!(!says("", "commits a second"));
 
     let [plain, kept] = ["--json", "--json --retention 7d"].map(|options| {
         let text = s3mq(&format!("{plan} {options}")).run().stdout;

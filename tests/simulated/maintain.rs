@@ -98,19 +98,18 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
 }
 
 #[test]
-fn a_bench_maintains_its_tables_and_counts_what_that_costs() {
+fn a_bench_maintains_its_table_and_counts_what_that_costs() {
     let finished =
         s3mq("bench --rate 600 --seconds-to-stream 15 --autocommit-duration-ms 500 --quiet")
             .arg("--producers=2")
-            .arg("--tables=2")
             .arg("--retention=10s")
             .run();
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     finished.check(result["consumer"]["received"] == 9_000, "all came");
-    // Each table has a round after 5 s, and perhaps further rounds.
+    // There is a round after 5 s, and perhaps further rounds.
     finished.check(
-        (2..=6).contains(&result["retention"].as_array().unwrap().len()),
+        (1..=3).contains(&result["retention"].as_array().unwrap().len()),
         &result["retention"],
     );
     finished.check(

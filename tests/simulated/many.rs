@@ -132,7 +132,6 @@ fn poisson_arrivals_of_several_producers_are_those_of_one() {
 fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
     let finished = s3mq(BENCH)
         .arg("--producers=3")
-        .arg("--tables=3")
         .arg("--keys=40")
         .arg("--key-distribution=zipf")
         .arg("--partition-by=key")
@@ -153,13 +152,12 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
         "what was planned",
     );
     finished.check(
-        counts(&result["consumers"], "received") == committed,
-        "each its table",
+        counts(&result["consumers"], "received") == [1_200],
+        "all came",
     );
 
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
-    let consumers = ["600.consumer-1", "600.consumer-2", "600.consumer-3"];
-    finished.check(due_us(&finished, &consumers) == schedule, "due times");
+    finished.check(due_us(&finished, &["600"]) == schedule, "due times");
 }
 
 #[test]
@@ -198,7 +196,6 @@ fn a_hot_key_of_the_payload_file_loads_one_producer_and_one_consumer() {
 fn a_producer_that_has_no_key_of_its_own_sends_nothing() {
     let bench = s3mq(BENCH)
         .arg("--producers=2")
-        .arg("--tables=2")
         .arg("--keys=1")
         .arg("--partition-by=key");
     let finished = bench.run();

@@ -11,12 +11,7 @@ fn a_bench_sends_the_records_of_a_file() {
     std::fs::write(bench.path("orders"), "first\nsecond\n").unwrap();
 
     let finished = bench
-        .args([
-            "--payload-file=orders",
-            "--producers=2",
-            "--tables=2",
-            "--quiet",
-        ])
+        .args(["--payload-file=orders", "--producers=2", "--quiet"])
         .run();
 
     finished.exits(0);

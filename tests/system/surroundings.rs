@@ -34,7 +34,7 @@ fn a_signal_that_reaches_the_children_first_is_an_interruption() {
 #[test]
 fn the_children_outlast_the_idle_threads_of_their_bench() {
     let finished = s3mq("bench --rate 600 --duration 15 --commit-interval 500ms --quiet")
-        .args(["--producers=2", "--tables=2", "--retention=10s"])
+        .args(["--producers=2", "--retention=10s"])
         .run();
     assert_eq!(finished.exits(0).received("600"), 9_000);
 }

@@ -69,11 +69,10 @@ fn is_clearly_slower(late: &LatencySummary, early: &LatencySummary) -> bool {
     is_beyond_scatter && late.p50_us as f64 >= MIN_SLOWDOWN * early.p50_us as f64
 }
 
-/// The logs that a run's commits were spread over.
+/// The log that a run has committed to.
 #[derive(Clone, Copy)]
-pub(crate) struct Logs {
-    pub(crate) tables: u16,
-    /// The length of each log before the run.
+pub(crate) struct Log {
+    /// The length of the log before the run.
     pub(crate) preloaded_versions: u64,
     /// The number of versions after which the commits get quick again, as after a checkpoint.
     pub(crate) cycle: u64,
@@ -156,10 +155,9 @@ impl CommitHistory {
     /// Commits also slow down from one checkpoint to the next, and then get quick again. So each
     /// end has whole checkpoint intervals, or its median would show its place between two
     /// checkpoints.
-    pub(crate) fn aging(&self, logs: Logs) -> Option<Aging> {
+    pub(crate) fn aging(&self, log: Log) -> Option<Aging> {
         let all_commits = merged(&self.sections).commits();
-        let tables = u64::from(logs.tables);
-        let cycle = logs.cycle.saturating_mul(tables).max(1);
+        let cycle = log.cycle.max(1);
         let commits_per_end = (all_commits / PARTS / cycle).max(1) * cycle;
         if !(MIN_COMMITS..=all_commits / 2).contains(&commits_per_end) {
             return None;
@@ -167,7 +165,7 @@ impl CommitHistory {
         let early = first_commits(self.sections.iter(), commits_per_end);
         let late = first_commits(self.sections.iter().rev(), commits_per_end);
 
-        let versions_after = |commits: u64| logs.preloaded_versions + commits / tables;
+        let versions_after = |commits: u64| log.preloaded_versions + commits;
         Some(Aging {
             early: early.at_length(versions_after(early.commits() / 2))?,
             late: late.at_length(versions_after(all_commits - late.commits() / 2))?,
@@ -200,22 +198,21 @@ mod tests {
     use super::*;
     use crate::fixtures::commit_history;
 
-    const NEW_LOG: Logs = Logs {
-        tables: 1,
+    const NEW_LOG: Log = Log {
         preloaded_versions: 0,
         cycle: 0,
     };
 
     #[test]
     fn the_rise_between_two_checkpoints_is_no_slowdown() {
-        let logs = Logs {
+        let log = Log {
             cycle: 100,
             ..NEW_LOG
         };
         for seconds in 1..120 {
             let history = commit_history(seconds, |second| 7 + 3 * (second % 10));
 
-            match history.aging(logs) {
+            match history.aging(log) {
                 Some(aging) => assert!(!aging.has_slowed(), "{seconds} s: {aging:?}"),
                 None => assert!(seconds < 20, "{seconds} s"),
             }
@@ -240,16 +237,15 @@ mod tests {
     }
 
     #[test]
-    fn the_length_is_that_of_one_table_with_its_preloaded_versions() {
-        let logs = Logs {
-            tables: 2,
+    fn the_length_includes_the_preloaded_versions() {
+        let log = Log {
             preloaded_versions: 10_000,
             ..NEW_LOG
         };
-        let aging = commit_history(20, |_| 10).aging(logs).unwrap();
+        let aging = commit_history(20, |_| 10).aging(log).unwrap();
 
-        assert_eq!(aging.early.versions, 10_010);
-        assert_eq!(aging.late.versions, 10_090);
+        assert_eq!(aging.early.versions, 10_020);
+        assert_eq!(aging.late.versions, 10_180);
     }
 
     #[test]

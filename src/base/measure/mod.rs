@@ -16,7 +16,7 @@ mod repeats;
 mod shift;
 mod stages;
 
-pub(crate) use aging::{Aging, CommitHistory, Logs};
+pub(crate) use aging::{Aging, CommitHistory, Log};
 pub(crate) use commit::Commit;
 pub(crate) use confidence::{Bounds, CONFIDENCE, Sections};
 pub(crate) use latency::{Latencies, LatencySummary};

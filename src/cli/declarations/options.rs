@@ -111,7 +111,6 @@ fn workload() -> Vec<Declaration> {
         option(Setting::Consumers, Workload, &[RUNS])
             .varies()
             .summary(&[RUNS], "Consumer processes"),
-        option(Setting::Tables, Workload, &[RUNS]).varies(),
         option(Setting::Arrival, Workload, &[RUNS, PRODUCER]).varies(),
         option(Setting::Seed, Workload, &[RUNS, PRODUCER]).varies(),
         option(Setting::ConsumerPause, Workload, &[MEASURES]).varies(),

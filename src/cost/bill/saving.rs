@@ -314,7 +314,7 @@ mod tests {
             ("--producers 3", "1500", true),
             ("--producers 3", "9", false),
             ("--producers 3 --arrival burst", "1500", false),
-            ("--producers 3 --tables 3", "1500", false),
+            ("--producers 1", "1500", false),
         ] {
             let deployment = Deployment::of_flags(&format!("--autocommit-duration-ms 500 {flags}"));
             let mut changes = deployment.changes(rate.parse().unwrap(), None);

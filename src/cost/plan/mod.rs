@@ -82,8 +82,8 @@ pub(crate) struct RatePlan {
     variant: String,
 }
 
-/// The effort of reading all stored messages again, with one consumer on each table. Without a
-/// retention, these are the messages of a month.
+/// The effort of reading all stored messages again, with one consumer. Without a retention, these
+/// are the messages of a month.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Replay {
     /// One GET for each log entry and each data file.
@@ -101,11 +101,11 @@ impl Replay {
     pub(crate) const GETS_PER_SECOND: f64 = 2_000.0;
     pub(crate) const BYTES_PER_SECOND: f64 = 500e6;
 
-    /// `written` is what the producers of all `tables` write in a second.
-    fn new(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {
+    /// `written` is what the producers write in a second.
+    fn new(written: Stored, kept_seconds: f64, prices: &Prices) -> Self {
         let gets = written.objects * kept_seconds;
         let bytes = written.bytes * kept_seconds;
-        let seconds = (gets / Self::GETS_PER_SECOND).max(bytes / Self::BYTES_PER_SECOND) / tables;
+        let seconds = (gets / Self::GETS_PER_SECOND).max(bytes / Self::BYTES_PER_SECOND);
         let usd = prices.usd_per_second(Load {
             gets,
             bytes_received: bytes,
@@ -323,7 +323,6 @@ impl<'a> Planner<'a> {
             replay: Replay::new(
                 files + entries,
                 kept_seconds.unwrap_or(MONTH_SECONDS),
-                deployment.tables.into(),
                 &info.pricing.prices,
             ),
             billed_rate,
@@ -371,15 +370,14 @@ impl<'a> Planner<'a> {
         let deployment = &self.deployment;
         let producers = f64::from(deployment.producers);
         let other_producers = deployment.other_producers();
-        let tables = f64::from(deployment.tables);
         let followers = deployment.all_followers();
 
-        // One entry creates each table, and one ends the stream of each producer.
-        let entries = tables + producers;
-        let puts = entries + LOST_PUTS * (producers - tables);
+        // One entry creates the table, and one ends the stream of each producer.
+        let entries = 1.0 + producers;
+        let puts = entries + LOST_PUTS * other_producers;
         let start_and_end = Load {
             puts,
-            gets: entries * (deployment.followers() + other_producers),
+            gets: entries * (followers + other_producers),
             bytes_sent: puts * ENTRY_BYTES,
             ..Load::default()
         };

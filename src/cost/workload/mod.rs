@@ -48,7 +48,8 @@ pub(crate) struct Deployment {
     pub(crate) records: Option<usize>,
     /// The number of producers on all tables together.
     pub(crate) producers: u16,
-    pub(crate) tables: u16,
+    /// More than 1 only for a stored result, whose costs a report may calculate again.
+    pub(super) tables: u16,
     pub(crate) group_commit: GroupCommit,
     pub(crate) commit_seconds: f64,
     /// Whether the commit interval is `auto`, so that the store's latency determines it.

@@ -65,7 +65,7 @@ impl Deployment {
     }
 
     pub(crate) fn crowded_table(&self, rate: Rate) -> Option<CrowdedTable> {
-        let asked_per_second = self.writes_per_second(rate).commits / f64::from(self.tables);
+        let asked_per_second = self.writes_per_second(rate).commits;
         let max_per_second = self.max_table_commits(rate.per_second());
         (asked_per_second.round() > max_per_second).then_some(CrowdedTable {
             asked_per_second,

@@ -95,6 +95,13 @@ fn can_continue(
         print_wrapped("the latest command here was a search, so --resume measures all rates");
         return Ok(false);
     }
+    if has_several_tables(earlier) {
+        return Err(Failure::usage(format!(
+            "--resume: {} has a bench of several tables, which s3mq no longer runs; give another \
+             --output-dir",
+            earlier.directory.display()
+        )));
+    }
 
     let planned = session.recorder.record();
     if earlier.directory == session.recorder.output_dir()
@@ -119,6 +126,13 @@ fn can_continue(
         }
     }
     Ok(has_common_sweep)
+}
+
+/// Whether the `earlier` bench spread a rate over several tables, or varied their number.
+fn has_several_tables(earlier: &Experiment) -> bool {
+    let varied = varied_settings(earlier.record.variants());
+    let mut results = earlier.sweeps.iter().flat_map(|sweep| &sweep.finished);
+    varied.contains(&Setting::Tables) || results.any(|result| result.info.spec.topic.tables > 1)
 }
 
 /// Whether a plain sweep is `planned` beside the repetitions or transports of a finished bench. It

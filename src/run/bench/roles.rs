@@ -20,8 +20,8 @@ use crate::results::lease::{LeaseLoss, LostLease};
 use crate::results::result::Process;
 use crate::run::launch::Worker;
 use crate::run::roles::Timeout;
+use crate::spec::RunSpec;
 use crate::spec::role::{Instruction, Kind, Role, ready_timeout};
-use crate::spec::{Assignment, RunSpec};
 
 /// The final report of a process.
 pub(super) enum FinalReport {
@@ -51,8 +51,8 @@ pub(super) struct RoleProcess {
     pub(super) kind: Kind,
     /// The process's number within its role, from 1.
     pub(super) number: u16,
-    /// The table that the process writes to or reads, and a consumer's group.
-    pub(super) assignment: Assignment,
+    /// A consumer's group, from 0.
+    pub(super) group: usize,
     pub(super) is_ready: bool,
     pub(super) idle: IdleTimeout,
     /// How many messages a producer has handed over, or a consumer has received.
@@ -86,7 +86,7 @@ impl RoleProcess {
             has_ended: false,
             kind: role.kind,
             number: role.number,
-            assignment: role.spec.assignment_of(role.number),
+            group: role.spec.group_of(role.number),
             is_ready: false,
             idle: IdleTimeout::new(ready_timeout(&role.spec, role.deadlines)),
             messages: 0,
@@ -224,23 +224,23 @@ impl Roles {
     pub(super) fn received(&self) -> u64 {
         received_by_all(
             self.with_kind(Kind::Consumer)
-                .map(|consumer| (consumer.assignment, consumer.messages)),
+                .map(|consumer| (consumer.group, consumer.messages)),
         )
     }
 
-    /// Collects how late the commits arrived, in one series per table and consumer group.
+    /// Collects how late the commits arrived, in one series per consumer group.
     pub(super) fn lateness(&self, spec: &RunSpec) -> Vec<Lateness> {
         let pacing = spec.topic.arrival.pacing();
-        let mut by_assignment = BTreeMap::new();
+        let mut by_group = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
-            let lateness = by_assignment
-                .entry(consumer.assignment)
+            let lateness = by_group
+                .entry(consumer.group)
                 .or_insert_with(|| Lateness::new(spec.batch_interval(), pacing));
             for &commit in &consumer.commits {
                 lateness.add(commit);
             }
         }
-        by_assignment.into_values().collect()
+        by_group.into_values().collect()
     }
 
     /// Describes the largest loss that a consumer has reported, if any has.
@@ -376,18 +376,17 @@ impl Roles {
         for process in self.processes {
             let name = process.name;
             let number = process.number;
-            let table = process.assignment.table;
             match process.final_report {
                 Some(FinalReport::Produced(produced)) => reports.producers.push(Process {
                     name,
                     number,
-                    table,
+                    table: 1,
                     account: *produced,
                 }),
                 Some(FinalReport::Consumed(consumed)) => reports.consumers.push(Process {
                     name,
                     number,
-                    table,
+                    table: 1,
                     account: *consumed,
                 }),
                 None => {}

@@ -1,5 +1,5 @@
-//! Makes one run: has the transport prepare topics and the launcher start consumers and producers
-//! on them, and stores the results, so that a later failure loses none of them.
+//! Makes one run: has the transport prepare a topic and the launcher start consumers and producers
+//! on it, and stores the results, so that a later failure loses none of them.
 
 use tokio_util::sync::CancellationToken;
 
@@ -46,10 +46,10 @@ impl RunTask<'_> {
 
     async fn measure_and_clean_up(&mut self) -> Result<Run, BenchError> {
         prepare_directory(&self.config.output.output_dir)?;
-        let topics = self.prepare_topics().await?;
-        let step = self.measure(topics).await?;
+        let topic = self.prepare_topic().await?;
+        let step = self.measure(topic).await?;
         if !self.config.output.keep_data {
-            self.clean_up_topics().await?;
+            self.clean_up_topic().await?;
         }
         let publishing = self
             .launcher
@@ -58,21 +58,20 @@ impl RunTask<'_> {
         Ok(step)
     }
 
-    /// Prepares the empty tables or Kafka topics of a rate, and returns their names.
-    async fn prepare_topics(&self) -> Result<Vec<String>, BenchError> {
+    /// Prepares the empty table or Kafka topic of a rate, and returns its name.
+    async fn prepare_topic(&self) -> Result<String, BenchError> {
         let spec = &self.config.info.spec;
-        let topics = unless_stopped(self.stop, self.transport.prepare(spec, self.rate)).await?;
+        let topic = unless_stopped(self.stop, self.transport.prepare(spec, self.rate)).await?;
         if self.config.output.keep_data && self.config.info.spec.kafka().is_some() {
-            // The user needs the topics' names, since they are random.
-            let names = topics.join(", ");
+            // The user needs the topic's name, since it is random.
             let rate = self.rate;
-            print_verbatim(&format!("rate {rate}: keeping topic/run {names}"));
+            print_verbatim(&format!("rate {rate}: keeping topic/run {topic}"));
         }
-        Ok(topics)
+        Ok(topic)
     }
 
     /// Deletes the data of a finished rate.
-    async fn clean_up_topics(&self) -> Result<(), BenchError> {
+    async fn clean_up_topic(&self) -> Result<(), BenchError> {
         let spec = &self.config.info.spec;
         let cleaned = unless_stopped(self.stop, self.transport.clean_up(spec, self.rate)).await;
         if matches!(cleaned, Err(BenchError::Interrupted)) {
@@ -81,8 +80,8 @@ impl RunTask<'_> {
         cleaned
     }
 
-    /// Runs the rate over its empty tables and writes its files.
-    async fn measure(&mut self, topics: Vec<String>) -> Result<Run, BenchError> {
+    /// Runs the rate over its empty table and writes its files.
+    async fn measure(&mut self, topic: String) -> Result<Run, BenchError> {
         let config = self.config;
         let rate = self.rate;
         let directory = &config.output.output_dir;
@@ -94,7 +93,7 @@ impl RunTask<'_> {
         let mut step = Step {
             config,
             rate,
-            topics,
+            topic,
             launcher: self.launcher,
             files: &files,
             stop: self.stop,

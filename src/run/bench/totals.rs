@@ -52,7 +52,7 @@ pub(super) fn consumer(
     let mut groups = Vec::new();
     let mut subscriptions = Vec::new();
 
-    let group_of = |process: &Process<Consumed>| spec.assignment_of(process.number).group;
+    let group_of = |process: &Process<Consumed>| spec.group_of(process.number);
     for members in processes.chunk_by_mut(|a, b| group_of(a) == group_of(b)) {
         let sample = take_merged_sample(members);
         total_sample.merge(&sample);
@@ -108,10 +108,7 @@ pub(super) fn is_behind<'a>(
         return !has_read_all(consumer);
     }
 
-    let is_table_drained = group
-        .into_iter()
-        .any(|member| member.table == consumer.table && has_read_all(member));
-    !is_table_drained
+    !group.into_iter().any(has_read_all)
 }
 
 /// Completes a summary with the figures that are computed from histograms.

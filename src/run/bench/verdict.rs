@@ -189,8 +189,8 @@ impl Evidence<'_> {
     /// The cause to give if the consumer was far behind when the producers ended.
     fn lag(&self) -> Option<Cause> {
         let at_end = self.last_sending_row()?;
-        // The lag is capped at the backlog's length in seconds, because a table that gets only rare
-        // keys appears to lag even while no message is due for it.
+        // The lag is capped at the backlog's length in seconds, because a consumer that gets only
+        // rare keys appears to lag even while no message is due for it.
         let backlog_seconds = at_end.backlog as f64 / self.rate.per_second();
         let lag_seconds = (at_end.lag_us? as f64 / 1e6).min(backlog_seconds);
 
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_whose_keys_are_rare_is_not_behind_where_nothing_was_due() {
+    fn a_consumer_whose_keys_are_rare_is_not_behind_where_nothing_was_due() {
         let mut run = Signs::healthy();
         run.trend = Trend::Unknown;
         run.timeline[19].lag_us = Some(8_000_000);

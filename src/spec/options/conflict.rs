@@ -9,22 +9,14 @@ use s3mq_queue::{SubscriptionName, SubscriptionType};
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(crate) enum FlagConflict {
     #[error(
-        "--producers {producers} is not a multiple of --tables {tables}: each table needs the \
-         same number of producers"
-    )]
-    UnevenProducers { producers: u16, tables: u16 },
-
-    #[error(
-        "--producers {producers} and --consumers {consumers}{} on each of --tables {tables} are \
-         {processes} processes, and a bench takes {MAX_LOCAL_PROCESSES} at most, or \
-         {MAX_PROCESSES} with --workers",
+        "--producers {producers} and --consumers {consumers}{} are {processes} processes, and a \
+         bench takes {MAX_LOCAL_PROCESSES} at most, or {MAX_PROCESSES} with --workers",
         for_each_subscription(*.subscriptions)
     )]
     TooManyProcesses {
         producers: u16,
         consumers: u16,
         subscriptions: usize,
-        tables: u16,
         processes: u64,
     },
 

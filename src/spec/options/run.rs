@@ -1,4 +1,4 @@
-//! The flags for a run's processes, its workload, the upkeep of its tables and its timeline.
+//! The flags for a run's processes, its workload, the upkeep of its table and its timeline.
 
 use clap::Args;
 
@@ -9,22 +9,17 @@ use crate::spec::Topic;
 use crate::spec::setting::{Setting, SettingArg};
 use crate::spec::workload::{Arrival, KeyDistribution, PartitionBy};
 
-/// How many producers, consumers and tables each rate has.
+/// How many producers and consumers each rate has.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ProcessArgs {
-    /// Producer processes in total, divided evenly among the tables. They share the rate
+    /// Producer processes. They share the rate
     #[arg(long, setting = Setting::Producers, value_parser = count::<u16>(1..))]
     pub producers: u16,
 
-    /// Consumer processes on each table. Each consumer receives all of the table's messages. With
-    /// --subscription, each subscription has this many consumers, which share its messages
+    /// Consumer processes. Each consumer receives all messages. With --subscription, each
+    /// subscription has this many consumers, which share its messages
     #[arg(long, setting = Setting::Consumers, value_parser = count::<u16>(1..))]
     pub consumers: u16,
-
-    /// Number of tables that each rate is spread over. Several tables are placed at
-    /// PREFIX/{rate}/1, PREFIX/{rate}/2 and so on
-    #[arg(long, setting = Setting::Tables, value_parser = count::<u16>(1..))]
-    pub tables: u16,
 }
 
 /// The schedule of what is sent at a rate.
@@ -96,8 +91,8 @@ impl KeyArgs {
 /// Retention beside a producer.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct RetentionArgs {
-    /// Expire messages that are older than this, at least 10s. One producer of each table runs
-    /// `s3mq maintain` ten times within this time, but at most every 5 s and at least once an hour
+    /// Expire messages that are older than this, at least 10s. One producer runs `s3mq maintain`
+    /// ten times within this time, but at most every 5 s and at least once an hour
     #[arg(long, setting = Setting::Retention, value_parser = parse_retention)]
     pub retention: Option<Seconds>,
 }

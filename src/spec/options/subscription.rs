@@ -277,8 +277,7 @@ impl SubscriptionArgs {
         (!self.names.is_empty()).then(|| self.clone())
     }
 
-    /// The most messages a second that the handlers of one table can take. It is infinite if they
-    /// do no work.
+    /// The most messages a second that the handlers can take. It is infinite if they do no work.
     pub(crate) fn capacity(&self, consumers: u16, keys: Option<u32>) -> f64 {
         let mut handlers = f64::from(self.receivers);
         if self.subscription_type.has_members() {

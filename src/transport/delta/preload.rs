@@ -38,8 +38,7 @@ impl Preload {
             columns.push(OptionalColumn::Key);
         }
         columns.extend(role.payload_file().column());
-        let producers =
-            NonZeroU16::new(spec.topic.producers / spec.topic.tables).unwrap_or(NonZeroU16::MIN);
+        let producers = NonZeroU16::new(spec.topic.producers).unwrap_or(NonZeroU16::MIN);
         Self {
             options: PreloadOptions {
                 versions: table.preload_versions,

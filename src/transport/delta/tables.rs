@@ -1,4 +1,4 @@
-//! The tables of a bench. Each rate has a directory for its tables below the bench's prefix.
+//! The tables of a bench. Each rate has its table in a directory below the bench's prefix.
 
 use std::time::Duration;
 
@@ -48,46 +48,24 @@ impl Tables {
         }
     }
 
-    fn prefix_of(&self, directory: &str) -> Prefix {
-        let mut prefix = self.prefix.clone();
-        for segment in directory.split('/') {
-            prefix = prefix.child(segment);
-        }
-        prefix
-    }
-
-    /// The tables of a rate, including their dead-letter tables.
+    /// The table of a rate, and its dead-letter table if there may be one.
     fn all_tables(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<Queue>, Error> {
         all_directories(spec, rate)
             .iter()
-            .map(|directory| Queue::at(&self.store, self.prefix_of(directory)))
+            .map(|directory| Queue::at(&self.store, self.prefix.child(directory)))
             .collect()
     }
 }
 
-/// The directories of a rate's tables, relative to the prefix.
-fn directories(spec: &RunSpec, rate: Rate) -> Vec<String> {
-    match spec.topic.tables {
-        1 => vec![rate.to_string()],
-        tables => (1..=tables)
-            .map(|table| format!("{rate}/{table}"))
-            .collect(),
-    }
-}
-
-/// The directories of a rate's tables and of their dead-letter tables, if there may be any.
+/// The directories of [`Tables::all_tables`], relative to the prefix.
 fn all_directories(spec: &RunSpec, rate: Rate) -> Vec<String> {
-    let mut directories = directories(spec, rate);
+    let mut directories = vec![rate.to_string()];
     if spec
         .subscribed()
         .iter()
         .any(|one| one.max_redeliveries.is_some())
     {
-        let dead_letters: Vec<_> = directories
-            .iter()
-            .map(|table| format!("{table}-dead-letter"))
-            .collect();
-        directories.extend(dead_letters);
+        directories.push(format!("{rate}-dead-letter"));
     }
     directories
 }
@@ -112,7 +90,7 @@ impl Transport for Tables {
         if lock.is_none() {
             // The directories of all rates lie in the same folders, so one of them is checked.
             if let Some(rate) = rates.first() {
-                let directory = Queue::at(&self.store, self.prefix_of(&rate.to_string()))?;
+                let directory = Queue::at(&self.store, self.prefix.child(&rate.to_string()))?;
                 directory.refuse_inside_table().await?;
             }
             let now = DateTime::from_timestamp_micros(s3mq_clock::wall_us()).unwrap_or_default();
@@ -150,17 +128,14 @@ impl Transport for Tables {
         ))
     }
 
-    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
+    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<String, Failure> {
         for table in self.all_tables(spec, rate)? {
             refuse_real_queue(&table).await?;
             if let Some(foreign) = table.empty_directory().await? {
                 return Err(Error::foreign_objects(table.url(), foreign).into());
             }
         }
-        Ok(directories(spec, rate)
-            .iter()
-            .map(|directory| self.prefix_of(directory).to_string())
-            .collect())
+        Ok(self.prefix.child(&rate.to_string()).to_string())
     }
 
     async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure> {

@@ -277,15 +277,6 @@ impl Topics {
 
 #[async_trait]
 impl Transport for Topics {
-    async fn check(&self, spec: &RunSpec, _: &[Rate]) -> Result<(), Failure> {
-        if self.existing_topic.is_some() && spec.topic.tables > 1 {
-            return Err(Failure::usage(
-                "--tables needs a topic for each table; leave out either --tables or --kafka-topic",
-            ));
-        }
-        Ok(())
-    }
-
     async fn rehearse(&self, info: &RunInfo, cleanup: Cleanup) -> Result<(), Failure> {
         // Every group is tried, because each may have permissions of its own.
         let mut consumers = Vec::new();
@@ -313,14 +304,11 @@ impl Transport for Topics {
         }
     }
 
-    async fn prepare(&self, spec: &RunSpec, rate: Rate) -> Result<Vec<String>, Failure> {
-        let mut names = Vec::new();
-        for _ in 0..spec.topic.tables {
-            names.push(self.ensure_topic().await?.to_string());
-        }
+    async fn prepare(&self, _: &RunSpec, rate: Rate) -> Result<String, Failure> {
+        let address = self.ensure_topic().await?;
         let addresses = std::mem::take(&mut *lock(&self.unused));
         lock(&self.addresses_by_rate).insert(rate, addresses);
-        Ok(names)
+        Ok(address.to_string())
     }
 
     async fn clean_up(&self, spec: &RunSpec, rate: Rate) -> Result<(), Failure> {

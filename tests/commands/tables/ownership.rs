@@ -232,7 +232,7 @@ async fn folders_of_a_console_are_no_hindrance(store: &TestStore) {
 /// Other clients' VACUUM deletes the files of a table that is within another one's directory.
 async fn tables_within_each_other_end_a_bench_before_it_starts(store: &TestStore) {
     let prefix = fresh_path("nested");
-    for path in ["500/1000", "500", "600"] {
+    for path in ["500/1000", "500"] {
         let producer =
             format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/{path}");
         run(
@@ -241,8 +241,7 @@ async fn tables_within_each_other_end_a_bench_before_it_starts(store: &TestStore
         );
     }
     let before = objects(store, &prefix).await;
-    let two_tables = bench(store, &prefix, "600").args(["--producers", "2", "--tables", "2"]);
-    snapshot_of_every_store!([run(bench(store, &prefix, "500"), 2), run(two_tables, 2)]);
+    snapshot_of_every_store!([run(bench(store, &prefix, "500"), 2)]);
     assert_eq!(objects(store, &prefix).await, before);
 }
 

@@ -21,7 +21,7 @@ fn seeds_the_mean_backlog_is_the_rate_times_the_latency() {
     for seed in seeds(0..3) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let interval = pick(random, &["100ms", "250ms", "1s"]);
-        let roles = pick(random, &["", "--producers 2 --tables 2", "--consumers 2"]);
+        let roles = pick(random, &["", "--producers 2", "--consumers 2"]);
         let bench = s3mq(&format!(
             "bench --rate {RATE} --duration 6s --commit-interval {interval} {roles}"
         ))

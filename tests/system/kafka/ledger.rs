@@ -67,7 +67,7 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
             1000,
         ),
         (
-            "--tables 2 --producers 2 --kafka-config acks=1 --kafka-config compression.codec=zstd",
+            "--producers 2 --kafka-config acks=1 --kafka-config compression.codec=zstd",
             500,
         ),
         (

@@ -152,11 +152,10 @@ impl SetupArgs {
         } else {
             1
         };
-        let tables = kept_rates * u64::from(self.run.processes.tables);
         let preloaded_bytes = self
             .run
             .preload_versions
-            .saturating_mul(tables * VERSION_BYTES);
+            .saturating_mul(kept_rates * VERSION_BYTES);
 
         message_bytes.saturating_add(preloaded_bytes)
     }

@@ -133,7 +133,6 @@ impl SetupArgs {
         Topic {
             producers: run.processes.producers,
             consumers: run.processes.consumers,
-            tables: run.processes.tables,
             consumer_pause: run.consumer_pause,
             compression: self.format.data_compression,
             average_rate: self.prices.average_rate,

@@ -216,11 +216,6 @@ impl VariantSetup {
         if let Some(rows) = info.spec.rows() {
             self.args.schema.check_size_for_child(&rows.table)?;
         }
-        if self.args.output.keep_data && info.origin.variant.get(Setting::Tables).is_some() {
-            return Err(Failure::usage(
-                "the tables of one variant would be in the way of the next; leave --keep-data out",
-            ));
-        }
         if self.args.fleet.run.is_some() {
             if info.origin.variant.get(Setting::PayloadFile).is_some() {
                 return Err(Failure::usage(

@@ -23,7 +23,6 @@ vary seed=1,2
 duration 50
 producers 3
 consumers 2
-tables 2 --producers=2
 arrival poisson
 seed 7 --keys=50000 --data-compression=zstd
 consumer-pause 2

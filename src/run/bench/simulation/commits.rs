@@ -8,7 +8,6 @@ fn the_producers_of_a_table_share_their_commits_with_group_commit() {
     for (flags, commits) in [
         ("--group-commit", 20.0..=28.0),
         ("--group-commit=false", 80.0..=88.0),
-        ("--tables 4", 80.0..=88.0),
     ] {
         let flags =
             format!("--seconds-to-stream 2 --autocommit-duration-ms 100 --producers 4 {flags}");

@@ -14,21 +14,20 @@ const TWO: &str = "--subscription billing --subscription search";
 #[test]
 fn each_subscription_gets_each_message_once() {
     for kind in ["shared", "key_shared", "failover"] {
-        let roles = "--producers 2 --tables 2 --consumers 2 --keys 50 --seconds-to-stream 3";
+        let roles = "--producers 2 --consumers 2 --keys 50 --seconds-to-stream 3";
 
         let two = Bench::at(300, &format!("{TWO} --subscription-type {kind} {roles}")).run();
 
         two.is("sustained");
         two.received(1_800);
-        for (index, name, consumers) in [(0, "billing", [1, 2, 3, 4]), (1, "search", [5, 6, 7, 8])]
-        {
+        for (index, name, consumers) in [(0, "billing", [1, 2]), (1, "search", [3, 4])] {
             let own = &two.result["subscriptions"][index];
             assert_eq!(own["name"], name, "{kind}");
             assert_eq!(own["consumers"], json!(consumers), "{kind}: {name}");
             assert_eq!(own["received"], 900, "{kind}: {name}");
             assert_eq!(own["subscription"]["acknowledged"], 900, "{kind}: {name}");
         }
-        two.says("2 producers, 8 consumers");
+        two.says("2 producers, 4 consumers");
         assert_eq!(two.summary["consumers"], 2, "{kind}");
         assert_eq!(two.summary["subscriptions"], 2, "{kind}");
     }

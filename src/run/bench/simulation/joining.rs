@@ -9,7 +9,6 @@ fn producers_join_a_group_if_the_plan_says_so() {
         (400, "--producers 4", true),
         (400, "--producers 3", false),
         (400, "--producers 2 --commit-interval 100ms", true),
-        (400, "--producers 8 --tables 4", false),
         (400, "--producers 4 --group-commit=false", false),
         (40, "--producers 8 --arrival poisson", true),
         (4, "--producers 8", false),

@@ -156,7 +156,7 @@ async fn linger(actor: &Actor, seconds: u64, store: StoreState) {
 #[test]
 fn each_consumer_gets_all_messages_of_its_topic() {
     let (steps, error) = s3mq_testkit::run(sweep(
-        "--producers 4 --consumers 3 --tables 2",
+        "--producers 4 --consumers 3",
         Memory::default(),
         Actor::play,
     ));

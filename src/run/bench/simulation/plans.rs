@@ -83,7 +83,7 @@ fn a_plan_says_what_a_bench_will_send() {
 #[test]
 fn a_plan_knows_of_group_commits() {
     // The run is long enough for the races at its start and its end to have little weight.
-    let roles = "--producers 4 --consumers 2 --tables 2 --group-commit";
+    let roles = "--producers 4 --consumers 2 --group-commit";
     check(
         2_000,
         &format!(

@@ -37,7 +37,7 @@ use state::StepState;
 pub(super) struct Step<'a> {
     pub(super) config: &'a Config,
     pub(super) rate: Rate,
-    pub(super) topics: Vec<String>,
+    pub(super) topic: String,
     pub(super) launcher: &'a dyn Launcher,
     pub(super) files: &'a Files,
     pub(super) stop: &'a CancellationToken,
@@ -114,18 +114,18 @@ impl Step<'_> {
         timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok()
     }
 
-    /// Preloads the tables, runs the roles, and makes the report. A loss that a consumer has
+    /// Preloads the table, runs the roles, and makes the report. A loss that a consumer has
     /// reported is put into `reported_loss`, even if the step fails.
     async fn measure(
         &mut self,
         reported_loss: &mut Option<String>,
     ) -> Result<Measurement, BenchError> {
-        let first_versions = self.preload().await?;
+        let first_version = self.preload().await?;
 
         let anchor = Anchor::now();
         unless_stopped(self.stop, self.launcher.begin_rate(&anchor)).await?;
         let mut state = StepState::new(&self.config.info.spec, self.rate);
-        let ran = self.run_roles(&mut state, &anchor, &first_versions).await;
+        let ran = self.run_roles(&mut state, &anchor, first_version).await;
         *reported_loss = state.roles.reported_loss();
         if let Err(error) = ran {
             state.roles.end().await;
@@ -157,14 +157,14 @@ impl Step<'_> {
         &mut self,
         state: &mut StepState,
         anchor: &Anchor,
-        first_versions: &[u64],
+        first_version: Option<u64>,
     ) -> Result<(), BenchError> {
         let spec = &self.config.info.spec;
         let producers: Vec<_> = (1..=spec.topic.producers)
-            .map(|number| self.role(Kind::Producer, number, anchor, first_versions))
+            .map(|number| self.role(Kind::Producer, number, anchor, first_version))
             .collect();
         let consumers: Vec<_> = (1..=spec.all_consumers())
-            .map(|number| self.role(Kind::Consumer, number, anchor, first_versions))
+            .map(|number| self.role(Kind::Consumer, number, anchor, first_version))
             .collect();
         self.console.step_started(
             &self.config.name_of(self.rate),
@@ -175,18 +175,17 @@ impl Step<'_> {
         self.watch(state, anchor, &producers).await
     }
 
-    /// Describes the work of one process. `first_versions` is the result of [`Self::preload`].
-    fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[u64]) -> Role {
+    /// Describes the work of one process. `first_version` is the result of [`Self::preload`].
+    fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_version: Option<u64>) -> Role {
         let info = &self.config.info;
-        let table_index = usize::from(info.spec.table_of(number)) - 1;
         Role {
             kind,
             number,
             rate: self.rate,
             spec: info.spec.clone(),
             deadlines: info.deadlines.requests,
-            topic: self.topics[table_index].clone(),
-            first_version: first_versions.get(table_index).copied(),
+            topic: self.topic.clone(),
+            first_version,
             anchor: anchor.clone(),
             paths: Paths {
                 payload: self.config.payload_path.clone(),

@@ -1,4 +1,4 @@
-//! Fills a step's tables with a history of versions before the measurement begins.
+//! Fills a step's table with a history of versions before the measurement begins.
 
 use super::{Step, idle_timeout};
 use crate::console::process::child::ChildEvent;
@@ -11,30 +11,25 @@ use crate::spec::role::Kind;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
-    /// Preloads the tables if `--preload-versions` is set. Each preload runs in a separate process,
+    /// Preloads the table if `--preload-versions` is set. The preload runs in a separate process,
     /// so that its memory and connections are released before the measurement begins.
     ///
-    /// Returns the version that the consumers of each table start at. Without a preload, the list
-    /// is empty.
-    pub(super) async fn preload(&mut self) -> Result<Vec<u64>, BenchError> {
+    /// Returns the version that the consumers start at; `None` without a preload.
+    pub(super) async fn preload(&mut self) -> Result<Option<u64>, BenchError> {
         let table = self.config.info.spec.table();
         let versions = table.map_or(0, |table| table.preload_versions);
         if versions == 0 {
-            return Ok(Vec::new());
+            return Ok(None);
         }
 
         let label = format!("rate {}, preload", self.rate);
-        let mut first_versions = Vec::new();
-        for number in (1..).take(self.topics.len()) {
-            self.console.start_progress(&label, versions, "versions");
-            let role = self.role(Kind::Preload, number, &Anchor::now(), &[]);
-            let mut child = self.start(&role)?;
-            let preloaded = self.listen_to_preload(&mut *child).await;
-            child.end().await;
-            let last_version = preloaded?;
-            first_versions.push(last_version + 1);
-        }
-        Ok(first_versions)
+        self.console.start_progress(&label, versions, "versions");
+        let role = self.role(Kind::Preload, 1, &Anchor::now(), None);
+        let mut child = self.start(&role)?;
+        let preloaded = self.listen_to_preload(&mut *child).await;
+        child.end().await;
+        let last_version = preloaded?;
+        Ok(Some(last_version + 1))
     }
 
     /// Reads the events of a preload until it is finished. Returns the last version.

@@ -6,7 +6,7 @@ use super::hosts::add_hosts;
 use super::library::attribute_busy_cores;
 use super::state::StepState;
 use super::{Measurement, Step};
-use crate::base::measure::{Bounds, CONFIDENCE, Logs, Stage};
+use crate::base::measure::{Bounds, CONFIDENCE, Log, Stage};
 use crate::base::system::machine::MachineLoad;
 use crate::cost::plan::whole_file_factor;
 use crate::cost::{add_costs, batches_of_sent_part};
@@ -53,8 +53,7 @@ impl Step<'_> {
         if let Some(table) = spec.table()
             && table.client().ages()
         {
-            report.aging = timeline.commits.aging(Logs {
-                tables: spec.topic.tables,
+            report.aging = timeline.commits.aging(Log {
                 preloaded_versions: table.preload_versions,
                 cycle: table.checkpoint_interval(),
             });

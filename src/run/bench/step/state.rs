@@ -40,7 +40,7 @@ impl StepState {
         let timeline = Timeline::new(
             spec.timing.timeline_interval.as_duration(),
             spec.timing.percentiles.clone(),
-            (1..=spec.all_consumers()).map(|number| spec.assignment_of(number)),
+            (1..=spec.all_consumers()).map(|number| spec.group_of(number)),
             Sections::new(commit_spacing, spec.topic.arrival.pacing()),
         );
         Self {

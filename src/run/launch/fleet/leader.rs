@@ -68,18 +68,17 @@ struct PlacementCost {
     /// Whether the member can run both producers and consumers. Such a member is best kept free for
     /// the roles that a restricted member can't run.
     takes_both_sides: bool,
-    /// Whether the member would run both a producer and a consumer of the same table. This is
-    /// avoided, because their messages would not cross hosts.
+    /// Whether the member would run both a producer and a consumer. This is avoided, because their
+    /// messages would not cross hosts.
     has_peer: bool,
 }
 
 impl PlacementCost {
     fn new(role: &Role, member: &Member, share: &Share) -> Self {
-        let is_peer = |other: &Role| other.kind != role.kind && other.table() == role.table();
         Self {
             roles: share.roles.len(),
             takes_both_sides: member.hello.only.is_none(),
-            has_peer: share.roles.iter().any(is_peer),
+            has_peer: share.roles.iter().any(|other| other.kind != role.kind),
         }
     }
 }
@@ -408,47 +407,34 @@ impl Launcher for Leader {
 }
 
 /// The largest clock error that may remain, after correction, between the hosts of a producer and a
-/// consumer of the same table. It is measured before and after the rate. If the clocks drift
-/// steadily, the error is no larger during the rate.
+/// consumer. It is measured before and after the rate. If the clocks drift steadily, the error is
+/// no larger during the rate.
 fn uncertainty_us(shares: &[Share], clocks_after: &[ClockSync]) -> u64 {
-    let consumers = placements(shares, Kind::Consumer);
+    let consumers = hosts_with(shares, Kind::Consumer);
     let mut worst_us = 0;
-    for producer in placements(shares, Kind::Producer) {
-        for consumer in &consumers {
-            if consumer.table != producer.table || consumer.host == producer.host {
+    for producer in hosts_with(shares, Kind::Producer) {
+        for &consumer in &consumers {
+            if consumer == producer {
                 continue;
             }
-            let from = &shares[producer.host];
-            let to = &shares[consumer.host];
+            let from = &shares[producer];
+            let to = &shares[consumer];
             let ahead_us = from.offset_us - to.offset_us;
             let before_us = from.clock_before.max_error_us(&to.clock_before, ahead_us);
-            let after_us =
-                clocks_after[producer.host].max_error_us(&clocks_after[consumer.host], ahead_us);
+            let after_us = clocks_after[producer].max_error_us(&clocks_after[consumer], ahead_us);
             worst_us = worst_us.max(before_us).max(after_us);
         }
     }
     worst_us
 }
 
-/// Where a role ran, and on which table.
-struct Placement {
-    /// The index of the host's share.
-    host: usize,
-    table: u16,
-}
-
-/// The placements of all roles of one kind.
-fn placements(shares: &[Share], kind: Kind) -> Vec<Placement> {
-    let mut placements = Vec::new();
+/// The indexes of the shares that have a role of this kind.
+fn hosts_with(shares: &[Share], kind: Kind) -> Vec<usize> {
+    let mut hosts = Vec::new();
     for (host, share) in shares.iter().enumerate() {
-        for role in &share.roles {
-            if role.kind == kind {
-                placements.push(Placement {
-                    host,
-                    table: role.table(),
-                });
-            }
+        if share.roles.iter().any(|role| role.kind == kind) {
+            hosts.push(host);
         }
     }
-    placements
+    hosts
 }

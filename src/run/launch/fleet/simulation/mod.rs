@@ -143,13 +143,13 @@ async fn messages_cross_hosts_and_right_clocks_are_left_alone() {
     let world = World::new();
     let _workers = ["a", "b", "c"].map(|name| world.worker(name));
 
-    let leader = world.leader(3, "--tables 3 --producers 3");
+    let leader = world.leader(3, "--producers 4");
     let step = leader.ends_within(60).await.steps.remove(0);
 
     let expected_roles = [
-        ["consumer 1 of 3", "producer 3 of 3"],
-        ["consumer 2 of 3", "producer 1 of 3"],
-        ["consumer 3 of 3", "producer 2 of 3"],
+        vec!["consumer"],
+        vec!["producer 1 of 4", "producer 3 of 4"],
+        vec!["producer 2 of 4", "producer 4 of 4"],
     ];
     let hosts = step.fleet.unwrap().hosts;
     for (host, roles) in hosts.iter().zip(expected_roles) {
@@ -328,7 +328,7 @@ async fn a_large_fleet_ends_at_once_if_the_writer_stops_before_its_beacons_exist
     }
     // The nearest worker writes the beacons, and its name makes it the last member.
     let writer = world.worker("writer");
-    let leader = world.leader(40, "--producers 20 --tables 20");
+    let leader = world.leader(40, "--producers 20 --consumers 20 --group-commit=false");
     world.started(20).await;
 
     world.until_written("start_beacons").await;

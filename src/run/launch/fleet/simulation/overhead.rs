@@ -31,7 +31,10 @@ async fn bench_of(workers: usize) -> Overhead {
     }
     let leader = world.leader(
         workers,
-        &format!("--producers {0} --tables {0}", workers / 2),
+        &format!(
+            "--producers {0} --consumers {0} --group-commit=false",
+            workers / 2
+        ),
     );
     world.started(workers / 2).await;
     let time_to_start = began.elapsed();
