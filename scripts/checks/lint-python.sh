@@ -9,6 +9,6 @@ python=$(scripts/setup/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRON
 files=$("$python" -m ruff check --show-files | grep '\.pyi\?$' | grep -v "^$(pwd -P)/python/tests/")
 mypy() { tr '\n' '\0' | xargs -0 "$python" -m mypy --strict --cache-dir=/dev/null "$@"; }
 # The package, and the files that use it.
-package="^$(pwd -P)/\(python/\|examples/\|benches/figures/[a-z]*_roles\)"
+package="^$(pwd -P)/\(python/\|examples/\|benches/figures/[a-z]*_roles\|scripts/soak/programs/fixed_program\)"
 grep -v "$package" <<< "$files" | mypy --follow-imports=skip --explicit-package-bases
 grep "$package" <<< "$files" | mypy --disable-error-code=import-untyped

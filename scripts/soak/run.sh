@@ -35,7 +35,7 @@ all_steps() {
   step calibrations    # the bench measures known delays, and Kafka as its own tools do
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
-  step programs        # the example programs of a report get the figures of its bench
+  step programs        # programs with the calls of a report get the figures of its bench
   step image           # the main commands in the contents of the container image; needs root or sudo
   step kafka           # Kafka's unit tests
   step kafka-failures  # three brokers, which are killed or frozen
@@ -200,11 +200,12 @@ step_python-shop() {
 
 step_programs() {
   build_release
+  cargo build --release --example fixed_program
   build_wheel
   use_python
   python -m venv "$work/venv"
   "$work/venv/bin/pip" install --quiet --no-index "$shared"/wheel/*.whl
-  "$work/venv/bin/python" -m scripts.soak.printed_programs --binary "$s3mq"
+  "$work/venv/bin/python" -m scripts.soak.programs --binary "$s3mq"
 }
 
 step_image() {

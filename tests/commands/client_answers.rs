@@ -151,8 +151,7 @@ fn a_report_on_deltalake_has_nothing_that_holds_only_for_our_client() {
         "--retention",
         "--duration auto",
         "notification",
-        "s3mq_queue",
-        "s3mq send",
+        "queue.producer",
     ] {
         assert!(!text.contains(words), "`{words}` is in {text}");
     }

@@ -5,9 +5,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::benches::{PRODUCTION, headline, write_rows};
-use crate::support::harness::{files_below, s3mq, s3mq_via};
-use crate::support::messages::LONG_LEASE;
+use crate::support::benches::headline;
+use crate::support::harness::{files_below, s3mq};
 use crate::support::store::Store;
 
 #[test]
@@ -205,27 +204,6 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
         r#"c0"></span>Kafka"#,
     ] {
         report.check(!page.contains(wrong), wrong);
-    }
-}
-
-#[test]
-fn the_commands_for_production_work_as_pasted() {
-    for case in PRODUCTION {
-        let store = Store::start();
-        let script = format!(
-            "s3mq() {{ '{}' \"$@\"; }}\n{}",
-            crate::PROGRAM,
-            case.commands.join("\n")
-        );
-        // The last command is the subscriber.
-        let script = format!("{script} {LONG_LEASE}");
-        let shell = store.reached_by(s3mq_via(&["sh", "-ec", &script], ""));
-        write_rows(&shell);
-        let pasted = shell.run();
-        pasted.exits(0).check(
-            pasted.stdout == case.printed,
-            "not the message without its key",
-        );
     }
 }
 

@@ -1,10 +1,10 @@
-//! What a report says of a sustained rate: its answer, its costs and its commands for production.
+//! What a report says of a sustained rate: its answer, its costs and the calls with its settings.
 
 use std::fs;
 
-use crate::support::benches::{PRODUCTION, headline, without_figures, write_rows};
+use crate::support::benches::{headline, without_figures};
 use crate::support::excerpts::lines_with;
-use crate::support::harness::{at_once, s3mq};
+use crate::support::harness::s3mq;
 
 const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 \
                      --seconds-to-stream 2 --autocommit-duration-ms 50 --quiet";
@@ -118,22 +118,22 @@ async fn a_bench_has_the_prices_of_its_store_and_of_its_encryption() {
 }
 
 #[test]
-fn a_report_has_the_commands_for_production() {
-    at_once(PRODUCTION, |case| {
-        let options = "--keys 5 --subscription a --subscription-type key_shared --consumers 2 --data-compression zstd";
-        let bench = s3mq(&format!(
-            "bench --rate 100 --duration 1 --commit-interval 200ms --quiet {options} {}",
-            case.messages
-        ));
-        write_rows(&bench);
-        let bench = bench.run();
-        let page = bench.exits(0).read("benchmark-results/report.html");
-        assert_eq!(page.matches("--lake-path").count(), case.commands.len());
-        bench.check(
-            page.contains(&case.commands.join("\n")),
-            "the page has other commands",
-        );
-    });
+fn a_report_has_the_calls_with_the_settings_of_its_run() {
+    let bench = s3mq(
+        "bench --rate 100 --duration 1 --commit-interval 200ms --quiet --keys 5 --subscription a \
+         --subscription-type key_shared --consumers 2 --receivers 4 --max-redeliveries 3",
+    )
+    .run();
+
+    let page = bench.exits(0).read("benchmark-results/report.html");
+    for words in [
+        "queue.producer(commit_interval=0.2, keys=True)",
+        ".max_redeliveries(3)",
+        "the run at 100/s.",
+        "2 consumers, with 4 handlers in each",
+    ] {
+        bench.check(page.contains(words), words);
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::common::python::interpreter;
-use crate::support::harness::{Finished, S3mq};
+use crate::support::harness::Finished;
 use crate::support::snapshots::masked;
 
 /// Masks the measured figures of a text, which any change of the queue's requests may move.
@@ -95,49 +95,6 @@ pub(crate) fn headline(page: &str) -> &str {
     let start = page.find("<h1").unwrap();
     let end = page.find("</h1>").unwrap() + "</h1>".len();
     &page[start..end]
-}
-
-/// The commands for production that a report suggests. A report suggests them only for a sustained
-/// rate, which real processes on a busy machine may not reach. So a simulated test checks that the
-/// report has these commands, and a test with real processes runs them.
-pub(crate) struct Production {
-    /// The options of the bench that describe its messages.
-    pub(crate) messages: &'static str,
-    pub(crate) commands: &'static [&'static str],
-    /// The standard output of the commands.
-    pub(crate) printed: &'static str,
-}
-
-const RECEIVE: &str =
-    "s3mq receive --lake-path orders --subscription=a --subscription-type key_shared";
-const ROW: &str = "{\"id\":1}\n";
-
-pub(crate) const PRODUCTION: [Production; 2] = [
-    Production {
-        messages: "",
-        commands: &[
-            "printf 'ann\\tpaid\\n' | s3mq send --lake-path orders --commit-interval 200ms \
-             --key-delimiter '\\t' --data-compression zstd",
-            RECEIVE,
-        ],
-        printed: "paid\n",
-    },
-    Production {
-        messages: "--schema schema.json --payload-file row.json",
-        commands: &[
-            "cat row.json | s3mq send --lake-path orders --commit-interval 200ms \
-             --schema schema.json --key id --data-compression zstd",
-            RECEIVE,
-        ],
-        printed: ROW,
-    },
-];
-
-/// Writes the files that [`PRODUCTION`] names into the directory of a command.
-pub(crate) fn write_rows(command: &S3mq) {
-    let schema = r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#;
-    fs::write(command.path("schema.json"), schema).unwrap();
-    fs::write(command.path("row.json"), ROW).unwrap();
 }
 
 /// Writes a latency model with constant times as a [`toml_file`], after `change` has edited its

@@ -1,61 +1,80 @@
-//! Generates the example program of the deltalake library. There is only one in Rust, because
-//! Python's `write_deltalake` takes another path through the library.
+//! The calls that open a writer of the deltalake library. They are only in Rust, because Python's
+//! `write_deltalake` takes another path through the library.
 
-use super::TABLE;
-use crate::spec::{TableSpec, Topic};
-use s3mq_queue::DataCompression;
-use s3mq_queue::deltalake_client::deltalake_version;
+use super::Listing;
+use crate::base::amounts::{counted, listed};
+use crate::spec::options::CommitInterval;
+use crate::spec::{RunSpec, TableSpec};
 use s3mq_queue::measure::Poll;
+use s3mq_queue::{DataCompression, DataEncoding};
 
-/// The program for a run with the default settings. The tests compile it.
-const TEMPLATE: &str = include_str!("deltalake_program.rs");
-
-pub(super) fn introduction() -> String {
-    let version = deltalake_version();
-    format!(
-        "With the settings of this run, the program appends a message to the table {TABLE} in your \
-         BUCKET, and polls for it at fixed times, whereas a bench by default polls when a commit \
-         is due. It needs the crates deltalake-core {version} and tokio, and finds the store in the \
-         AWS_* variables. Python's write_deltalake takes another path through the library, so \
-         these figures don't describe it."
-    )
-}
-
-pub(super) fn program(topic: &Topic, table: &TableSpec) -> String {
-    let checkpoint_interval = table.checkpoint_interval();
-    let poll_interval = match table.polling() {
-        Poll::Fixed { interval } => interval,
-        Poll::Adaptive { expected } => expected / 10,
-    };
-    let poll_us = poll_interval.as_micros();
-    let compression = match topic.compression {
+pub(super) fn listing(spec: &RunSpec, table: &TableSpec) -> Listing {
+    let compression = match spec.topic.compression {
         DataCompression::Lz4 => "LZ4_RAW",
         DataCompression::Zstd => "ZSTD(Default::default())",
         DataCompression::None => "UNCOMPRESSED",
     };
-    TEMPLATE
-        .trim_end()
-        .replace("u64 = 100;", &format!("u64 = {checkpoint_interval};"))
-        .replace("from_micros(100000)", &format!("from_micros({poll_us})"))
-        .replace("UNCOMPRESSED", compression)
+    let encoding = match table.data_encoding {
+        DataEncoding::Plain => "PLAIN",
+        DataEncoding::Prefix => "DELTA_BYTE_ARRAY",
+    };
+    let code = format!(
+        r#"let properties = WriterProperties::builder()
+    .set_compression(Compression::{compression})
+    .set_column_encoding("data".into(), Encoding::{encoding})
+    .set_dictionary_enabled(false)
+    .set_statistics_enabled(EnabledStatistics::None)
+    .build();
+let writer = RecordBatchWriter::for_table(&table)?
+    .with_target_file_size(4 << 20)
+    .with_arrow_options(ArrowWriterOptions::new().with_enable_parallel_encoding(false))
+    .with_writer_properties(properties);"#
+    );
+    Listing {
+        language: "Rust",
+        code,
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::spec::tests::info_of;
+/// The library has no producer and no consumer, so the other settings are steps of a program.
+pub(super) fn notes(spec: &RunSpec, table: &TableSpec) -> Vec<String> {
+    let commits = match table.commit_interval {
+        CommitInterval::Ms(ms) => format!("every {ms} ms"),
+        CommitInterval::Auto => "as soon as the previous call has returned".to_owned(),
+    };
+    let checkpoints = match table.checkpoint_interval() {
+        0 => "The run wrote no checkpoints.".to_owned(),
+        versions => format!(
+            "Call `create_checkpoint` in a task beside the commits, once in {}.",
+            counted(versions, "version")
+        ),
+    };
+    let polls = match table.polling() {
+        Poll::Fixed { interval } => format!("every {} ms", interval.as_micros() as f64 / 1e3),
+        Poll::Adaptive { .. } => "when a commit is due".to_owned(),
+    };
 
-    #[test]
-    fn the_program_has_the_settings_of_the_run() {
-        let flags = "--client deltalake --checkpoint-interval 7 --data-compression lz4 \
-                     --poll fixed --poll-interval-ms 3";
-
-        let spec = info_of(flags).spec;
-
-        let program = program(&spec.topic, spec.table().unwrap());
-
-        for setting in ["u64 = 7;", "from_micros(3000)", "::LZ4_RAW", TABLE] {
-            assert!(program.contains(setting), "{setting}: {program}");
-        }
+    let mut notes = vec![
+        format!("Keep the table and the writer open, and call `flush_and_commit` {commits}."),
+        format!(
+            "Set the table's `delta.checkpointInterval` so high that no commit writes a \
+             checkpoint. {checkpoints}"
+        ),
+        format!(
+            "The library has no consumer. Poll for the next version with `read_commit_entry` \
+             {polls}, and read the files that it adds."
+        ),
+    ];
+    let left_out: Vec<_> = spec.left_out().iter().map(ToString::to_string).collect();
+    if !left_out.is_empty() {
+        let parts = listed(&left_out);
+        notes.push(format!("The library ran without the topic's {parts}."));
     }
+    notes.push(
+        "In s3mq's source, `docs/decisions/0020-the-deltalake-client.md` explains these settings. \
+         `examples/deltalake_writer.py` is a whole program, but its `write_deltalake` takes \
+         another path through the library, so these figures don't describe it."
+            .to_owned(),
+    );
+    notes
 }

@@ -1,369 +1,310 @@
-//! Generates the example program in Python and in Rust. Both are built together, because the
-//! libraries have the same options.
+//! The calls of s3mq's own client. Python and Rust are built together, because the two libraries
+//! have the same options.
 
-use std::fmt::Display;
 use std::time::Duration;
 
-use super::receiving::{self, Receiving};
-use super::{Message, ROW_FILE, SCHEMA_FILE, TABLE, given_group_commit};
-use crate::spec::options::{CommitInterval, Subscribed, value_name};
+use super::Listing;
+use crate::base::amounts::{counted, listed};
+use crate::spec::info::RunInfo;
+use crate::spec::options::{CommitInterval, DeadlineArgs, Subscribed, defaults, value_name};
 use crate::spec::{RunSpec, TableSpec};
 use s3mq_queue::measure::Poll;
-use s3mq_queue::{DataCompression, DataEncoding};
+use s3mq_queue::{DataCompression, DataEncoding, SubscriptionType};
 
-/// The types of `s3mq_queue` that the Rust program may have to import.
-const RUST_TYPES: [&str; 8] = [
-    "DataCompression",
-    "DataEncoding",
-    "Error",
-    "Message",
-    "Queue",
-    "QueueProducer",
-    "Schema",
-    "SubscriptionType",
-];
-
-/// A piece of code in Python, and its equivalent in Rust.
-pub(super) struct Code {
-    pub(super) python: String,
-    pub(super) rust: String,
+/// An expression in Python, and its equivalent in Rust.
+struct Value {
+    python: String,
+    rust: String,
 }
 
-impl Code {
-    pub(super) fn new(python: impl Into<String>, rust: impl Into<String>) -> Self {
+impl Value {
+    fn same(code: impl ToString) -> Self {
         Self {
-            python: python.into(),
-            rust: rust.into(),
+            python: code.to_string(),
+            rust: code.to_string(),
         }
     }
 
-    /// Code that is the same in both languages.
-    fn same(code: impl Display) -> Self {
-        Self::new(code.to_string(), code.to_string())
-    }
-}
-
-/// The whole program in both languages. Its functions can carry any number of messages, and its
-/// `main` tries them with one.
-pub(super) fn program(spec: &RunSpec, table: &TableSpec, message: &Message) -> Code {
-    let subscriptions = spec.subscribed();
-    let mut receive_calls = Vec::new();
-    for subscribed in &subscriptions {
-        receive_calls.push(format!("\"{}\", 1", subscribed.name));
-    }
-    // All subscriptions have the same options.
-    let receiving = match subscriptions.first() {
-        Some(subscribed) => {
-            receiving::of_subscription(&subscription(table, subscribed), subscribed)
+    fn flag(is_on: bool) -> Self {
+        let python = if is_on { "True" } else { "False" };
+        Self {
+            python: python.to_owned(),
+            rust: is_on.to_string(),
         }
-        None => {
-            receive_calls.push("1".to_owned());
-            let consumer = call(Code::same("queue.consumer"), &[], vec![poll_option(table)]);
-            receiving::of_consumer(&consumer)
-        }
-    };
-    let options = producer_options(spec, table, message);
-    let parts = Parts {
-        queue: queue(spec),
-        producer: call(Code::same("queue.producer"), &[], options),
-        send: send(message),
-        has_rows: matches!(message, Message::Row { .. }),
-        receiving,
-        receive_calls,
-    };
-    Code {
-        python: parts.python(),
-        rust: parts.rust(),
-    }
-}
-
-/// What differs between the programs of different runs.
-struct Parts {
-    queue: Code,
-    producer: Code,
-    send: Code,
-    has_rows: bool,
-    receiving: Receiving,
-    /// The arguments of each call of `receive`.
-    receive_calls: Vec<String>,
-}
-
-impl Parts {
-    fn python(&self) -> String {
-        let queue = &self.queue.python;
-        let producer = &self.producer.python;
-        let send = &self.send.python;
-        let receive = &self.receiving.functions.python;
-        let mut imports = self.receiving.imports.python.clone();
-        let mut attribute = "data";
-        if self.has_rows {
-            imports += "from pathlib import Path\n";
-            attribute = "row";
-        }
-        let mut program = format!(
-            r#"{imports}
-import s3mq
-
-queue = {queue}
-
-def open_producer():
-    return {producer}
-
-{receive}
-
-def handle(message):
-    print(message.{attribute})
-
-if __name__ == "__main__":
-    with open_producer() as producer:
-        producer.{send}"#
-        );
-        for arguments in &self.receive_calls {
-            program += &format!("\n    receive({arguments})");
-        }
-        program
     }
 
-    fn rust(&self) -> String {
-        let queue = &self.queue.rust;
-        let producer = &self.producer.rust;
-        let send = &self.send.rust;
-        let receive = &self.receiving.functions.rust;
-        let mut receive_calls = String::new();
-        for arguments in &self.receive_calls {
-            receive_calls += &format!("    receive(&queue, {arguments}).await?;\n");
+    fn text(text: &str) -> Self {
+        Self {
+            // Python understands the escapes of JSON, but not all of Rust's.
+            python: serde_json::Value::from(text).to_string(),
+            rust: format!("{text:?}"),
         }
-        // A program for rows reads files, so it can fail with an I/O error too.
-        let error = if self.has_rows {
-            "Box<dyn std::error::Error>"
-        } else {
-            "Error"
+    }
+
+    /// Seconds in Python, and a `Duration` in Rust.
+    fn duration(time: Duration) -> Self {
+        let constructor = match time.as_micros() {
+            0 => "ZERO".to_owned(),
+            us if us % 1_000_000 == 0 => format!("from_secs({})", us / 1_000_000),
+            us if us % 1_000 == 0 => format!("from_millis({})", us / 1_000),
+            us => format!("from_micros({us})"),
         };
-        let body = format!(
-            r#"type Result<T> = std::result::Result<T, {error}>;
-
-async fn open_queue() -> Result<Queue> {{
-    let queue = {queue}.open().await?;
-    Ok(queue)
-}}
-
-async fn open_producer(queue: &Queue) -> Result<QueueProducer> {{
-    let producer = {producer}.open().await?;
-    Ok(producer)
-}}
-
-{receive}
-
-async fn handle(message: &Message) {{
-    println!("{{}}", String::from_utf8_lossy(message.data()));
-}}
-
-#[tokio::main]
-async fn main() -> Result<()> {{
-    let queue = open_queue().await?;
-    let producer = open_producer(&queue).await?;
-    producer.{send}.await?;
-    producer.close().await?;
-{receive_calls}    Ok(())
-}}"#
-        );
-
-        let mut types = Vec::from(RUST_TYPES);
-        types.retain(|name| body.contains(name) && !(self.has_rows && *name == "Error"));
-        let types = types.join(", ");
-        let imports = &self.receiving.imports.rust;
-        format!("use std::time::Duration;\n\nuse s3mq_queue::{{{types}}};\n{imports}\n{body}")
-    }
-}
-
-/// The expression that prepares the queue.
-fn queue(spec: &RunSpec) -> Code {
-    let mut options = Vec::new();
-    if !spec.hedges() {
-        options.push(disabled("hedging"));
-    }
-    if !spec.uses_notifications() {
-        options.push(disabled("notifications"));
-    }
-    call(Code::new("s3mq.Queue", "Queue::builder"), &[TABLE], options)
-}
-
-/// The producer's call that sends one message.
-fn send(message: &Message) -> Code {
-    match message {
-        Message::Bytes { has_key: true } => Code::new(
-            r#"send(b"paid", key="ann")"#,
-            r#"send_keyed("ann", "paid")"#,
-        ),
-        Message::Bytes { has_key: false } => Code::new(r#"send(b"paid")"#, r#"send("paid")"#),
-        Message::Row { .. } => {
-            let row = read_file(ROW_FILE);
-            Code {
-                python: format!("send({})", row.python),
-                rust: format!("send({})", row.rust),
-            }
+        let seconds = time.as_micros() as f64 / 1e6;
+        Self {
+            python: seconds.to_string(),
+            rust: format!("Duration::{constructor}"),
         }
     }
 }
 
-/// The expression that prepares a consumer of the subscription in the variable `name`.
-fn subscription(table: &TableSpec, subscribed: &Subscribed) -> Code {
-    let kind = subscribed.subscription_type;
-    let mut code = Code {
-        python: format!("queue.subscribe(name, type=\"{kind}\""),
-        rust: format!("queue.subscription(name).subscription_type(SubscriptionType::{kind:?})"),
-    };
-    let mut options = vec![poll_option(table)];
-    options.extend(subscription_options(subscribed));
-    for option in options {
-        code.python += &format!(", {}", option.python);
-        code.rust += &option.rust;
-    }
-    code.python += ")";
-    code
+/// A call whose options are keyword arguments in Python, and methods of a builder in Rust.
+struct Call {
+    python_function: &'static str,
+    python_arguments: Vec<String>,
+    rust_builder: String,
 }
 
-/// Generates a call of `function` with string literals as its `arguments`. The `options` become
-/// keyword arguments in Python, and builder methods in Rust.
-fn call(function: Code, arguments: &[&str], options: Vec<Code>) -> Code {
-    let literals: Vec<_> = arguments.iter().map(|text| format!("{text:?}")).collect();
-    let mut rust = format!("{}({})", function.rust, literals.join(", "));
-    let mut python_arguments = literals;
-    for option in options {
-        python_arguments.push(option.python);
-        rust += &option.rust;
+impl Call {
+    fn new(python_function: &'static str, rust_function: &str, name: Option<&str>) -> Self {
+        let name = name.map(Value::text);
+        let rust_argument = name.as_ref().map_or("", |name| &name.rust);
+        Self {
+            python_function,
+            rust_builder: format!("{rust_function}({rust_argument})"),
+            python_arguments: Vec::from_iter(name.map(|name| name.python)),
+        }
     }
-    let python = format!("{}({})", function.python, python_arguments.join(", "));
-    Code { python, rust }
-}
 
-/// Generates an expression that reads `file` as bytes.
-fn read_file(file: &str) -> Code {
-    Code {
-        python: format!("Path({file:?}).read_bytes()"),
-        rust: format!("std::fs::read({file:?})?"),
+    fn set(&mut self, option: &str, value: Value) {
+        let python_option = match option {
+            "subscription_type" => "type",
+            option => option,
+        };
+        let argument = format!("{python_option}={}", value.python);
+        self.python_arguments.push(argument);
+        self.rust_builder += &format!("\n    .{option}({})", value.rust);
     }
-}
 
-/// An expression for a duration: seconds in Python, and a `Duration` in Rust.
-fn duration(time: Duration) -> Code {
-    let constructor = match time.as_micros() {
-        0 => "ZERO".to_owned(),
-        us if us % 1_000_000 == 0 => format!("from_secs({})", us / 1_000_000),
-        us if us % 1_000 == 0 => format!("from_millis({})", us / 1_000),
-        us => format!("from_micros({us})"),
-    };
-    let seconds = time.as_micros() as f64 / 1e6;
-    Code {
-        python: seconds.to_string(),
-        rust: format!("Duration::{constructor}"),
+    fn set_unless_default(&mut self, option: &str, time: Duration, default: Duration) {
+        if time != default {
+            self.set(option, Value::duration(time));
+        }
+    }
+
+    fn python(&self, variable: &str) -> String {
+        let arguments = self.python_arguments.join(", ");
+        format!("{variable} = {}({arguments})", self.python_function)
+    }
+
+    fn rust(&self, variable: &str) -> String {
+        format!(
+            "let {variable} = {}\n    .open().await?;",
+            self.rust_builder
+        )
     }
 }
 
-/// Generates an option for [`call`]: `name=value` in Python, and `.name(value)` in Rust.
-fn option(name: &str, value: Code) -> Code {
-    Code {
-        python: format!("{name}={}", value.python),
-        rust: format!(".{name}({})", value.rust),
+/// The calls set the commit interval, and every option that differs from its default.
+pub(super) fn listings(info: &RunInfo, table: &TableSpec) -> Vec<Listing> {
+    let queue = queue(info);
+    let producer = producer(&info.spec, table);
+    let consumer = consumer(&info.spec, table);
+    let python = [
+        queue.python("queue"),
+        producer.python("producer"),
+        consumer.python("consumer"),
+    ];
+    let rust = [
+        queue.rust("queue"),
+        producer.rust("producer"),
+        consumer.rust("mut consumer"),
+    ];
+    vec![
+        Listing {
+            language: "Python",
+            code: python.join("\n"),
+        },
+        Listing {
+            language: "Rust",
+            code: rust.join("\n"),
+        },
+    ]
+}
+
+fn queue(info: &RunInfo) -> Call {
+    let mut call = Call::new("s3mq.Queue", "Queue::builder", Some("orders"));
+    if !info.spec.hedges() {
+        call.set("hedging", Value::flag(false));
     }
-}
-
-fn enabled(name: &str) -> Code {
-    option(name, Code::new("True", "true"))
-}
-
-fn disabled(name: &str) -> Code {
-    option(name, Code::new("False", "false"))
-}
-
-/// The option that tells a consumer when to poll.
-fn poll_option(table: &TableSpec) -> Code {
-    match table.polling() {
-        Poll::Fixed { interval } => option("poll_interval", duration(interval)),
-        Poll::Adaptive { expected } => option("commit_interval", duration(expected)),
+    if !info.spec.uses_notifications() {
+        call.set("notifications", Value::flag(false));
     }
+
+    let given = info.deadlines.requests;
+    let usual: DeadlineArgs = defaults();
+    call.set_unless_default(
+        "request_timeout",
+        given.request_timeout_seconds.as_duration(),
+        usual.request_timeout_seconds.as_duration(),
+    );
+    call.set_unless_default(
+        "retry_timeout",
+        given.retry_timeout_seconds.as_duration(),
+        usual.retry_timeout_seconds.as_duration(),
+    );
+    call.set_unless_default(
+        "stall_timeout",
+        given.stall_timeout_seconds.as_duration(),
+        usual.stall_timeout_seconds.as_duration(),
+    );
+    call
 }
 
-/// The producer's commit interval, and its options that differ from their defaults.
-fn producer_options(spec: &RunSpec, table: &TableSpec, message: &Message) -> Vec<Code> {
+fn producer(spec: &RunSpec, table: &TableSpec) -> Call {
+    let mut call = Call::new("queue.producer", "queue.producer", None);
     let interval = match table.commit_interval {
         CommitInterval::Ms(ms) => Duration::from_millis(ms),
         CommitInterval::Auto => Duration::ZERO,
     };
-    let mut options = vec![option("commit_interval", duration(interval))];
-    match given_group_commit(spec) {
-        Some(true) => options.push(enabled("group_commit")),
-        Some(false) => options.push(disabled("group_commit")),
-        None => {}
+    call.set("commit_interval", Value::duration(interval));
+    // A single producer joins no group by itself, so it needn't be told to stay out of one.
+    if let Some(is_on) = spec.group_commit().as_option()
+        && (is_on || spec.topic.producers > 1)
+    {
+        call.set("group_commit", Value::flag(is_on));
     }
 
-    match message {
-        Message::Bytes { has_key: false } => {}
-        Message::Bytes { has_key: true } => options.push(enabled("keys")),
-        Message::Row { key_column } => {
-            let mut schema = read_file(SCHEMA_FILE);
-            schema.rust = format!("Schema::from_json({})?", schema.rust);
-            options.push(option("schema", schema));
-            if let Some(column) = key_column {
-                options.push(option("key", Code::same(format!("{column:?}"))));
-            }
+    if let Some(rows) = spec.rows() {
+        call.set("schema", Value::same("schema"));
+        if let Some(column) = rows.table.given_key() {
+            call.set("key", Value::text(column));
+        } else if spec.has_keys() {
+            // The bench's own key column isn't in the user's schema.
+            call.set("key", Value::same("key_column"));
         }
+    } else {
+        call.set("keys", Value::flag(spec.has_keys()));
     }
 
     let compression = spec.topic.compression;
     if compression != DataCompression::None {
-        let value = Code {
+        let value = Value {
             python: format!("{:?}", value_name(&compression)),
             rust: format!("DataCompression::{compression:?}"),
         };
-        options.push(option("compression", value));
+        call.set("compression", value);
     }
     let encoding = table.data_encoding;
     if encoding != DataEncoding::Plain {
-        let value = Code {
+        let value = Value {
             python: format!("{:?}", value_name(&encoding)),
             rust: format!("DataEncoding::{encoding:?}"),
         };
-        options.push(option("encoding", value));
+        call.set("encoding", value);
     }
 
-    if let Some(checkpoint_interval) = table.given_checkpoint_interval {
-        options.push(option(
-            "checkpoint_interval",
-            Code::same(checkpoint_interval),
-        ));
+    if let Some(versions) = table.given_checkpoint_interval {
+        call.set("checkpoint_interval", Value::same(versions));
     }
     if let Some(retention) = spec.retention() {
-        let value = Code {
+        let value = Value {
             // Python refuses a small number without a unit.
             python: format!("\"{retention}s\""),
-            ..duration(retention.as_duration())
+            ..Value::duration(retention.as_duration())
         };
-        options.push(option("retention", value));
+        call.set("retention", value);
     }
-    options
+    call
 }
 
-/// Generates an option for each timing or redelivery setting that differs from its default.
-pub(super) fn subscription_options(settings: &Subscribed) -> Vec<Code> {
-    let defaults = settings.with_defaults();
-    let mut options = Vec::new();
-    if settings.ack_interval != defaults.ack_interval {
-        options.push(option("ack_interval", duration(settings.ack_interval)));
+/// All subscriptions of a run have the same options, so the first stands for them.
+fn consumer(spec: &RunSpec, table: &TableSpec) -> Call {
+    let mut call = match spec.subscribed().first() {
+        Some(subscribed) => subscription(subscribed),
+        None => Call::new("queue.consumer", "queue.consumer", None),
+    };
+    match table.polling() {
+        Poll::Fixed { interval } => call.set("poll_interval", Value::duration(interval)),
+        Poll::Adaptive { expected } => call.set("commit_interval", Value::duration(expected)),
     }
-    if let Some(lease) = settings.lease {
-        options.push(option("lease", duration(lease)));
+    call
+}
+
+fn subscription(given: &Subscribed) -> Call {
+    let name = given.name.to_string();
+    let mut call = Call::new("queue.subscribe", "queue.subscription", Some(&name));
+    let kind = given.subscription_type;
+    let value = Value {
+        python: format!("\"{kind}\""),
+        rust: format!("SubscriptionType::{kind:?}"),
+    };
+    call.set("subscription_type", value);
+
+    let usual = given.with_defaults();
+    call.set_unless_default("ack_interval", given.ack_interval, usual.ack_interval);
+    call.set_unless_default("nack_delay", given.nack_delay, usual.nack_delay);
+    if let Some(lease) = given.lease {
+        call.set("lease", Value::duration(lease));
     }
-    if settings.nack_delay != defaults.nack_delay {
-        options.push(option("nack_delay", duration(settings.nack_delay)));
+    if let Some(timeout) = given.ack_timeout {
+        call.set("ack_timeout", Value::duration(timeout));
     }
-    if settings.ack_timeout != defaults.ack_timeout
-        && let Some(timeout) = settings.ack_timeout
-    {
-        options.push(option("ack_timeout", duration(timeout)));
+    if let Some(redeliveries) = given.max_redeliveries {
+        call.set("max_redeliveries", Value::same(redeliveries));
     }
-    if let Some(max) = settings.max_redeliveries {
-        options.push(option("max_redeliveries", Code::same(max)));
+    call
+}
+
+pub(super) fn notes(spec: &RunSpec) -> Vec<String> {
+    let subscriptions = spec.subscribed();
+    let mut notes = vec![roles(spec, &subscriptions)];
+    if let Some(subscribed) = subscriptions.first() {
+        if subscribed.receivers > 1 && subscribed.subscription_type == SubscriptionType::KeyShared {
+            notes.push(format!(
+                "Each key had one handler, for which up to {} could wait. Retry inside such a \
+                 handler, because after a `nack` the waiting messages would overtake.",
+                counted(subscribed.receiver_queue_size as u64, "message")
+            ));
+        }
+        if has_limits_of_bench(subscribed) {
+            let note = "The calls lack `--max-entries`, `--max-read-bytes` and `--max-ack-holes`, \
+                        which only a bench can set.";
+            notes.push(note.to_owned());
+        }
     }
-    options
+    if let Some(rows) = spec.rows() {
+        let mut note = "Set `schema` to the schema of your rows".to_owned();
+        if spec.has_keys() && rows.table.given_key().is_none() {
+            note += ", and `key_column` to the name of the column with their keys";
+        }
+        notes.push(note + ".");
+    }
+    notes.push(
+        "Replace `orders` with your table's path or URL. For the rest of a program, see \
+         `examples/service.py`, `examples/quickstart.rs` and `examples/subscription.rs` in s3mq's \
+         source."
+            .to_owned(),
+    );
+    notes
+}
+
+/// Says how many producers, consumers and handlers the bench ran.
+fn roles(spec: &RunSpec, subscriptions: &[Subscribed]) -> String {
+    let producers = counted(spec.topic.producers.into(), "producer");
+    let mut consumers = counted(spec.consumers().into(), "consumer");
+    if subscriptions.len() > 1 {
+        let names = spec.subscription_names().iter();
+        let names: Vec<_> = names.map(|name| format!("`{name}`")).collect();
+        consumers += &format!(" in each of the subscriptions {}", listed(&names));
+    }
+    let handlers = subscriptions.first().map_or(1, |first| first.receivers);
+    let handlers = counted(handlers as u64, "handler");
+    format!("The bench ran {producers} and {consumers}, with {handlers} in each consumer.")
+}
+
+fn has_limits_of_bench(given: &Subscribed) -> bool {
+    let usual = given.with_defaults();
+    given.max_entries != usual.max_entries
+        || given.max_read_bytes != usual.max_read_bytes
+        || given.max_ack_holes != usual.max_ack_holes
 }

@@ -4,11 +4,11 @@ use maud::{Html, html};
 
 use super::caption::Caption;
 use super::chart::Chart;
-use super::prose::{list, plain, prose};
+use super::prose::{list, plain};
 use super::{stages, tables, timelines};
 use crate::judge::{Kind, ResultSet};
 use crate::report::answer::Answer;
-use crate::report::calls::ExamplePrograms;
+use crate::report::calls::Calls;
 use crate::report::cost_table::NO_NAT;
 use crate::report::findings::{details, settings_lines};
 
@@ -27,9 +27,7 @@ pub(super) fn appendix(
             (folded("Percentiles", &chart.draw(caption)))
         }
         (folded("Each run over time", &timelines::each_run(&results.sweeps, caption)))
-        @if let Some(examples) = &ExamplePrograms::of_results(results) {
-            (folded("Use these settings in a program", &programs(examples)))
-        }
+        (calls(results))
         (folded("Settings, machine and method", &settings_and_method(results)))
     }
 }
@@ -82,14 +80,22 @@ fn all_figures(results: &ResultSet, answer: &Answer) -> Html {
     }
 }
 
-fn programs(examples: &ExamplePrograms) -> Html {
-    html! {
-        p { (prose(&examples.introduction)) }
-        @for (language, program) in &examples.programs {
-            h3 { (language) }
-            pre.code { (program) }
-        }
+fn calls(results: &ResultSet) -> Html {
+    let clients = Calls::of_each_client(results);
+    if clients.is_empty() {
+        return html! {};
     }
+    let content = html! {
+        @for calls in &clients {
+            @for listing in &calls.listings {
+                h3 { (calls.client) " in " (listing.language) }
+                pre.code { (listing.code) }
+            }
+            p { "These calls have the settings of the run at " (calls.run_name) "." }
+            (list(&calls.notes))
+        }
+    };
+    folded("Use these settings in a program", &content)
 }
 
 fn settings_and_method(results: &ResultSet) -> Html {

@@ -343,10 +343,7 @@ fn a_command_is_code_and_has_no_backticks() {
     let mut results = reference("delta");
     results.sweeps[0].notes = vec!["run `s3mq <check>`".to_owned()];
 
-    // The comments of a program may have backticks.
-    let mut answer = results.answer().unwrap();
-
-    let html = page(&results, &answer).unwrap();
+    let html = page_of(&results);
 
     assert_has(&html, &["run <code>s3mq &lt;check&gt;</code>"]);
     let (text, _scripts) = html.split_once("<script>").unwrap();

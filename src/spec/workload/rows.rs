@@ -117,7 +117,7 @@ impl RowTable {
     }
 
     /// The names of the user's own columns.
-    pub(crate) fn given_columns(&self) -> impl Iterator<Item = &str> {
+    fn given_columns(&self) -> impl Iterator<Item = &str> {
         self.schema
             .arrow()
             .fields()

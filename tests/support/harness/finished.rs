@@ -88,7 +88,7 @@ impl Finished {
         self.stdout.clone() + &Self::report_text(&self.path("").join(results_directory))
     }
 
-    /// The Markdown of these results, and the details and programs of their HTML report, without
+    /// The Markdown of these results, and the details and calls of their HTML report, without
     /// escapes.
     #[track_caller]
     pub(crate) fn report_text(directory: &Path) -> String {

@@ -1,8 +1,8 @@
-"""Proves that the example programs of a report get the figures of its bench.
+"""Proves that a user's program gets the figures of a bench, if it opens the queue with the calls of the report.
 
-For each workload, a bench runs on modelled S3. Its printed Python and Rust programs then carry the same workload: a
-driver calls their functions as they are, and only replaces `handle`. Exits with 1 unless the programs' p50 and requests
-are within 10 % of the bench's, and they carry its rate. The Python that runs this script needs the package s3mq.
+For each workload, a bench runs on modelled S3. A fixed program in Python and one in Rust then carry the same workload.
+Exits with 1 unless the programs have the report's calls word for word, carry the bench's rate, and are within 10 % of
+its p50 and its requests. The Python that runs this script needs the package s3mq.
 """
 
 import argparse
@@ -19,13 +19,13 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from scripts.built import ROOT, add_binary_option, target_directory
 
-HERE = Path(__file__).parent
-# Cargo finds the Rust programs here, and builds them with the workspace's dependencies.
-EXAMPLES = ROOT / "benches" / "calls" / "examples"
+PYTHON_SOURCE = Path(__file__).parent / "fixed_program.py"
+RUST_SOURCE = ROOT / "benches" / "calls" / "examples" / "fixed_program.rs"
 RATE, KEYS, MESSAGE_BYTES = 200, 1_000, 100
 WARMUP_SECONDS = 10
 # The time in which the programs open the queue, before the first message is due.
@@ -43,8 +43,12 @@ class Workload:
     subscription_type: str = "key_shared"
 
     @property
+    def consumer_role(self) -> str:
+        return self.subscription_type if self.handlers else "plain"
+
+    @property
     def name(self) -> str:
-        return f"producers_{self.producers}_{self.subscription_type if self.handlers else 'plain'}"
+        return f"producers_{self.producers}_{self.consumer_role}"
 
     @property
     def work_us(self) -> int:
@@ -69,6 +73,19 @@ class Figures:
     p50_ms: float
     requests_per_second: float
     carries_rate: bool
+
+
+@dataclass(frozen=True)
+class Program:
+    language: str
+    source: Path
+    # What separates the statements of the report's calls.
+    separator: str
+    command: list[str]
+
+
+def without_whitespace(code: str) -> str:
+    return "".join(code.split())
 
 
 @dataclass(frozen=True)
@@ -103,60 +120,32 @@ class Trial:
             carries_rate=result["verdict"]["outcome"] == "sustained",
         )
 
-    def printed(self, workload: Workload, language: str) -> str:
+    def check_calls(self, program: Program, workload: Workload) -> None:
         page = (self.directory / workload.name / "report.html").read_text()
-        found = re.search(f"<h3>{language}</h3><pre[^>]*>(.*?)</pre>", page, re.DOTALL)
+        found = re.search(f"<h3>s3mq in {program.language}</h3><pre[^>]*>(.*?)</pre>", page, re.DOTALL)
         if not found:
-            sys.exit(f"the report of {workload.name} has no program in {language}")
-        return html.unescape(found[1])
+            sys.exit(f"the report of {workload.name} has no calls in {program.language}")
+        source = without_whitespace(program.source.read_text())
+        for call in html.unescape(found[1]).split(program.separator):
+            if without_whitespace(call) not in source:
+                sys.exit(f"{program.source} lacks this call of the report of {workload.name}:\n{call}")
 
-    def python(self, workload: Workload) -> Figures:
-        program = self.directory / f"{workload.name}.py"
-        program.write_text(self.printed(workload, "Python"))
-        return self.drive(workload, [sys.executable, str(HERE / "driver.py"), str(program)])
-
-    def build_rust(self) -> None:
-        EXAMPLES.mkdir(exist_ok=True)
-        names = []
-        for workload in WORKLOADS:
-            program = self.printed(workload, "Rust")
-            functions = program.partition("async fn handle(")[0]
-            name = '"a", ' if workload.handlers else ""
-            driver = (HERE / "driver.rs").read_text().replace("/* name */ ", name)
-            (EXAMPLES / f"{workload.name}.rs").write_text(functions + driver)
-            # The whole program must compile too.
-            (EXAMPLES / f"{workload.name}_whole.rs").write_text(program)
-            names += [f"--example={workload.name}", f"--example={workload.name}_whole"]
-        try:
-            subprocess.run(["cargo", "build", "--release", *names], cwd=ROOT, check=True)
-        finally:
-            for file in EXAMPLES.glob("producers_*.rs"):
-                file.unlink()
-
-    def rust(self, workload: Workload) -> Figures:
-        return self.drive(workload, [str(target_directory() / "release" / "examples" / workload.name)])
-
-    def drive(self, workload: Workload, driver: list[str]) -> Figures:
-        """Runs a driver as the consumer, which is number 0, and as each producer."""
+    def run(self, program: Program, workload: Workload) -> Figures:
+        """Runs the program as the consumer, and as each producer."""
+        self.check_calls(program, workload)
         start = time.time() + LEAD_SECONDS
-        settings = {
-            "START_US": int(start * 1e6),
-            "SECONDS": self.seconds,
-            "WARMUP_SECONDS": WARMUP_SECONDS,
-            "RATE": RATE,
-            "KEYS": KEYS,
-            "MESSAGE_BYTES": MESSAGE_BYTES,
-            "PRODUCERS": workload.producers,
-            "WORK_US": workload.work_us,
-        }
+        flags = f"--start-us {int(start * 1e6)} --seconds {self.seconds} --warmup-seconds {WARMUP_SECONDS}"
+        flags += f" --rate {RATE} --keys {KEYS} --message-bytes {MESSAGE_BYTES} --producers {workload.producers}"
+        flags += f" --handlers {workload.handlers} --work-us {workload.work_us}"
+        roles = [f"{workload.consumer_role} --number 0"]
+        roles += [f"producer --number {number}" for number in range(workload.producers)]
 
-        def run(number: int) -> str:
-            variables = {f"DRIVER_{name}": str(value) for name, value in (settings | {"NUMBER": number}).items()}
-            limit = LEAD_SECONDS + 2 * self.seconds
-            return subprocess.check_output(driver, env=environment | variables, text=True, timeout=limit)
+        def run_role(role: str) -> str:
+            command = [*program.command, *role.split(), *flags.split()]
+            return subprocess.check_output(command, env=environment, text=True, timeout=LEAD_SECONDS + 2 * self.seconds)
 
-        with self.store() as environment, ThreadPoolExecutor(workload.producers + 1) as pool:
-            printed = "".join(pool.map(run, range(workload.producers + 1)))
+        with self.store() as environment, ThreadPoolExecutor(len(roles)) as pool:
+            printed = "".join(pool.map(run_role, roles))
 
         handled = [(int(due), int(at)) for due, at in re.findall(r"^handled (\d+) (\d+)$", printed, re.MULTILINE)]
         measured_from_us = (start + WARMUP_SECONDS) * 1e6
@@ -178,19 +167,22 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     add_binary_option(parser)
     parser.add_argument("--seconds", type=int, default=90, help="the length of each run [default: 90]")
+    built = target_directory() / "release" / "examples" / RUST_SOURCE.stem
+    parser.add_argument("--rust-program", default=str(built), help="the built Rust program [default: %(default)s]")
     arguments = parser.parse_args()
+    python = Program("Python", PYTHON_SOURCE, separator="\n", command=[sys.executable, str(PYTHON_SOURCE)])
+    rust = Program("Rust", RUST_SOURCE, separator=";", command=[arguments.rust_program])
 
     # The workloads run at the same time, since each takes only a few percent of a processor.
     with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(len(WORKLOADS)) as pool:
         trial = Trial(arguments.binary, arguments.seconds, Path(directory))
         benches = list(pool.map(trial.bench, WORKLOADS))
-        trial.build_rust()
-        of_python = list(pool.map(trial.python, WORKLOADS))
-        of_rust = list(pool.map(trial.rust, WORKLOADS))
+        of_python = list(pool.map(partial(trial.run, python), WORKLOADS))
+        of_rust = list(pool.map(partial(trial.run, rust), WORKLOADS))
 
     has_failed = False
-    for workload, bench, python, rust in zip(WORKLOADS, benches, of_python, of_rust, strict=True):
-        for name, figures in (("bench", bench), ("Python", python), ("Rust", rust)):
+    for workload, bench, in_python, in_rust in zip(WORKLOADS, benches, of_python, of_rust, strict=True):
+        for name, figures in (("bench", bench), ("Python", in_python), ("Rust", in_rust)):
             is_right = matches(figures, bench)
             has_failed |= not is_right
             line = f"{workload.name:22}  {name:6}  p50 {figures.p50_ms:.0f} ms  {figures.requests_per_second:.1f} requests/s"
