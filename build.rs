@@ -8,7 +8,8 @@ fn main() {
     let has_assertions = env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some();
     let opt_level = env::var("OPT_LEVEL").unwrap_or_default();
     if has_assertions {
-        // A build for development names no commit, or else every commit would recompile it.
+        // A build for development names no commit, so that a change of a crate's tests doesn't
+        // recompile it.
         describe_build("debug", "debug build");
     } else if opt_level == "3" {
         describe_build("release", &commit());
@@ -25,17 +26,33 @@ fn describe_build(profile: &str, description: &str) {
     println!("cargo:rustc-env=S3MQ_BUILD={description}");
 }
 
-/// Returns the commit, and has Cargo run this script again when the commit changes.
+/// The files and folders that the binary is made from.
+const SOURCES: [&str; 5] = ["build.rs", "Cargo.lock", "Cargo.toml", "crates", "src"];
+
+/// Returns the commit, with `-modified` if the sources differ from it.
+///
+/// Cargo compiles the whole package whenever this script runs again, so the script watches the
+/// sources and not the commit. After a commit that changes no source, the binary keeps naming the
+/// earlier one.
 fn commit() -> String {
-    // The reflog of HEAD changes with every commit and checkout.
-    if let Some(reflog) = git(&["rev-parse", "--git-path", "logs/HEAD"])
-        && Path::new(&reflog).exists()
-    {
-        println!("cargo:rerun-if-changed={reflog}");
+    for source in SOURCES {
+        if Path::new(source).exists() {
+            println!("cargo:rerun-if-changed={source}");
+        }
     }
-    packaged_commit()
-        .or_else(|| git(&["rev-parse", "--short=12", "HEAD"]))
-        .unwrap_or_else(|| "unknown commit".to_owned())
+    if let Some(commit) = packaged_commit() {
+        return commit;
+    }
+    let Some(commit) = git(&["rev-parse", "--short=12", "HEAD"]) else {
+        return "unknown commit".to_owned();
+    };
+
+    let mut status = vec!["--no-optional-locks", "status", "--porcelain", "--"];
+    status.extend(SOURCES);
+    if git(&status).is_some_and(|changes| !changes.is_empty()) {
+        return format!("{commit}-modified");
+    }
+    commit
 }
 
 /// Runs git and returns its output; `None` if git is missing or fails.

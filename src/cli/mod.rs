@@ -41,8 +41,8 @@ use crate::console::process::first_process;
 use crate::console::terminal;
 use crate::run::launch::local::ROLE_VARIABLE;
 
-/// s3mq's version and the commit it was built from. A build that isn't fully optimized says so, and
-/// a debug build names no commit.
+/// s3mq's version and the commit it was built from. A build says so if its sources differ from that
+/// commit, or if it isn't fully optimized. A debug build names no commit.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BUILD"), ")");
 
 /// `send` returns buffers of this size to the system. Otherwise the buffers of very large messages

@@ -32,6 +32,7 @@ fn the_version_and_the_results_say_how_the_binary_was_built() {
     } else {
         // Only a build that isn't fully optimized names its level after the commit.
         let (commit, profile) = build.split_once(", ").unwrap_or((build, "release"));
+        let commit = commit.trim_end_matches("-modified");
         let is_known = commit.len() >= 7 && commit.chars().all(|c| c.is_ascii_hexdigit());
         printed.check(is_known || commit == "unknown commit", "no commit is named");
         assert_eq!(run["build_profile"], profile);
