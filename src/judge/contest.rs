@@ -93,8 +93,7 @@ impl Entrant<'_> {
         }
     }
 
-    /// Whether the run was interrupted before it had lasted as long as any finished one. A
-    /// confirming run that is interrupted later than that says more than the trials do.
+    /// Whether the run was interrupted before it had lasted as long as any finished one.
     fn is_cut_short(&self, all: &[Self]) -> bool {
         let own = &self.run.measured.producer;
         let producers = all.iter().map(|other| &other.run.measured.producer);

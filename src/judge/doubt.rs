@@ -11,8 +11,8 @@ use crate::spec::info::PricedFit;
 /// A reason for doubt, with its evidence. An answer shows it as a caveat, and an undecided
 /// conclusion names only its [`DoubtKind`].
 ///
-/// The order of the variants is their rank, with the most serious first. A longer run would remove
-/// none of those before `TooShort`.
+/// The order of the variants is their rank, with the most serious first. It orders the
+/// caveats, and the reasons of one run. A longer run would remove none of those before `TooShort`.
 #[derive(Clone, Debug, PartialEq, EnumDiscriminants)]
 #[strum_discriminants(name(DoubtKind), derive(PartialOrd, Ord), vis(pub(crate)))]
 #[expect(

@@ -169,7 +169,7 @@ fn capacity_refuses_to_replace_a_varied_setting_with_its_default() {
     for finished in [with_file.run(), with_variable.run()] {
         finished
             .exits(2)
-            .complains(&["varied message-size", "--message-size"]);
+            .complains(&["list of message-size", "--message-size"]);
     }
 }
 
@@ -181,7 +181,7 @@ fn a_command_that_drops_a_varied_switch_names_its_value() {
     let finished = bench.run();
 
     let warning =
-        "no-hedging of `vary` in a.toml is ignored, since this command uses the value true";
+        "no-hedging in `vary` in a.toml is ignored, since this command uses the value true";
     finished.exits(0);
     finished.check(finished.stderr.contains(warning), warning);
 }

@@ -2,17 +2,15 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{CommitIntervals, ObjectiveArgs, Purpose, RunLength, Setup, SetupArgs};
+use super::bench::{CommitIntervals, ObjectiveArgs, Purpose, Setup, SetupArgs};
 use crate::base::exit::{Exit, Failure};
 use crate::base::units::{Rate, Seconds};
-use crate::cli::parsing::entry::OptionOrigin;
 use crate::cli::parsing::given_options::GivenOptions;
-use crate::console::terminal::{eprint_warning, print_json, print_verbatim};
+use crate::console::terminal::{print_json, print_verbatim};
 use crate::judge::Found;
 use crate::run::bench::capacity::Capacity;
 use crate::spec::TransportKind;
 use crate::spec::assertion::Assertion;
-use crate::spec::setting::Setting;
 use crate::spec::variant::Variant;
 
 /// Find the highest rate that is sustained and meets an objective
@@ -43,12 +41,10 @@ pub(crate) struct Args {
     setup: SetupArgs,
 }
 
-const DEFAULT_SECONDS: Seconds = Seconds::whole(20);
-
 /// Gives `--duration` the default and the help of this command.
 fn duration_option(option: clap::Arg) -> clap::Arg {
     option
-        .default_value(&*DEFAULT_SECONDS.to_string().leak())
+        .default_value("20")
         .help("How long to send at each rate")
 }
 
@@ -60,16 +56,12 @@ pub(super) struct Search {
 }
 
 impl Args {
-    pub(super) fn resolve(mut self, given: &GivenOptions) -> Result<Search, Failure> {
+    pub(super) fn resolve(self, given: &GivenOptions) -> Result<Search, Failure> {
         if self.setup.run.length.is_auto() {
-            if given.origin(Setting::Duration) == OptionOrigin::Flag {
-                return Err(Failure::usage(
-                    "--duration auto is for a bench; give a time, and check the capacity with a \
-                     bench afterwards",
-                ));
-            }
-            eprint_warning("`duration` is ignored, since `auto` is only for a bench");
-            self.setup.run.length = RunLength::Fixed(DEFAULT_SECONDS);
+            return Err(Failure::usage(
+                "--duration auto is for a bench; give a time, and check the capacity with a bench \
+                 afterwards",
+            ));
         }
 
         let mut setup = Setup::new(self.setup.into_variants(&Variant::default()), given)?;
@@ -80,6 +72,9 @@ impl Args {
         let conditions = self.objective.only_for_all_rates();
         conditions.check(&setup.config().info.spec, &[capacity.first])?;
         setup.set_goals(&[capacity.first], &conditions);
+        if let Some(highest) = self.max_rate {
+            setup.warn_of_average_above(highest);
+        }
         let objective = conditions.all();
         if setup.args().transport.has_delta() {
             Capacity::check(&objective, &setup.config().info.spec)?;

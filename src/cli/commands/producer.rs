@@ -25,6 +25,7 @@ use crate::spec::settings::{DEFAULT_GRACE, ProducerSettings, refuse_empty_schedu
 use crate::spec::workload::{MessageKeys, Records, RowTable, Schedule, Share};
 use crate::spec::{ClientSpec, GroupCommit, QueueSpec, RunSpec, TableSpec, Target};
 use s3mq_clock::Anchor;
+use s3mq_queue::DataCompression;
 use s3mq_queue::storage::{LakePath, Needs};
 
 /// Send test messages at a rate into a queue
@@ -112,7 +113,12 @@ struct ProducerArgs {
     rate: RateArg,
 
     /// How long to send. The number of messages is the rate times this duration, rounded
-    #[arg(long, value_name = "SECONDS", conflicts_with = "messages")]
+    #[arg(
+        long = "duration",
+        visible_alias = "seconds-to-stream",
+        value_name = "SECONDS",
+        conflicts_with = "messages"
+    )]
     seconds_to_stream: Option<Seconds>,
 
     /// How many messages to send, in place of --duration
@@ -253,6 +259,12 @@ impl ProducerArgs {
         topic.features.retention = self.expiry.retention;
         let mut spec = RunSpec::new(topic, target);
         spec.timing.timeline_interval = self.timeline.interval_seconds;
+        if spec.table().is_some()
+            && spec.topic.compression == DataCompression::None
+            && let Some(warning) = self.message.idle_ratio_warning()
+        {
+            eprint_warning(&warning);
+        }
         let key_field = self.keying.key.as_deref();
         let records = self.payload_file.read(key_field).map_err(Failure::usage)?;
         if let Some(warning) = records.as_ref().and_then(Records::warning) {

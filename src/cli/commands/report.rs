@@ -16,7 +16,7 @@ use crate::results::files::{PartialFile, prepare_file};
 /// Draw the results of a bench, or of several, as one HTML file
 ///
 /// The file is self-contained. It opens with the verdict, the key figures and the chart that fits
-/// the results: a sweep, a single rate, a tuning, a capacity search, repeated runs or a comparison.
+/// the results: a sweep, a single rate, variants, a capacity search, repeated runs or a comparison.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     /// Result directories: the --output-dir of `bench` or `capacity`, or their --run,

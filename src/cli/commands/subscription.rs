@@ -92,8 +92,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
         if given.origin(option) == OptionOrigin::Flag {
             let action = value_name(&args.action);
             return Err(Failure::usage(format!(
-                "`s3mq subscription {action}` takes no --{option}; leave it out, or use `seek` to \
-                 move a subscription"
+                "`s3mq subscription {action}` takes no --{option}; leave it out, or use `seek`"
             )));
         }
     }

@@ -2,15 +2,15 @@
 //! it, its place in the help, and whether it can vary. The help, the refusals, `--vary` and
 //! `--config` read these declarations.
 //!
-//! An option that results record is a [`Setting`](crate::spec::setting::Setting), which has its unit
-//! and its default. The option's field in an `Args` type only parses and describes its value. Several of those types
-//! belong to layers that know nothing of commands. A test checks that the fields and the
-//! declarations agree.
+//! An option that results record is a [`Setting`](crate::spec::setting::Setting), which has its
+//! unit and its default. The option's field in an `Args` type only parses and describes its value,
+//! since several of those types belong to layers that know nothing of commands. A test checks that
+//! the fields and the declarations agree.
 
 pub(super) mod commands;
 mod lacks;
 mod options;
-mod values;
+pub(super) mod values;
 
 use std::sync::LazyLock;
 

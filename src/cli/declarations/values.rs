@@ -9,7 +9,7 @@ pub(super) fn is_any(_value: &str) -> bool {
     true
 }
 
-pub(super) fn is_auto(duration: &str) -> bool {
+pub(crate) fn is_auto(duration: &str) -> bool {
     duration.parse().is_ok_and(RunLength::is_auto)
 }
 

@@ -2,11 +2,11 @@
 //! so they are the same for all three.
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Arg, Command};
 
-use super::options::{has_properties, is_repeatable, is_switch, overrides};
+use super::options::{has_properties, is_repeatable, is_switch, overrides, value_name};
 use super::secrets;
 use super::values::{parse_switch, trim_choice};
 use crate::base::exit::Failure;
@@ -16,6 +16,7 @@ use crate::cli::given_file::cannot_use;
 use crate::console::advice::quoted;
 use crate::console::terminal::eprint_warning;
 use crate::spec::kafka::Property;
+use crate::spec::variant::distinct;
 
 /// Where an option has its value from. A later origin overrides an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,29 +108,28 @@ impl Entry {
             return !self.is_empty() && overrides(&self.option, &other.option);
         }
         if has_properties(&self.option) {
-            return self.property_key().is_some() && self.property_key() == other.property_key();
+            let keys = self.property_keys();
+            return keys.len() == 1 && keys == other.property_keys();
         }
         true
     }
 
-    /// The key of the entry's `KEY=VALUE` pairs; `None` unless they all have the same.
-    fn property_key(&self) -> Option<String> {
-        let key_of = |text: &String| {
-            let property = Property::from(text.as_str());
-            property.split().map(|(key, _)| key.to_owned())
-        };
-        let first = key_of(self.values.first()?);
-        if self.values.iter().any(|value| key_of(value) != first) {
-            return None;
+    /// The keys of the entry's `KEY=VALUE` pairs, each once.
+    pub(super) fn property_keys(&self) -> Vec<String> {
+        let mut keys = Vec::new();
+        for text in &self.values {
+            if let Some((key, _)) = Property::from(text.as_str()).split() {
+                keys.push(key.to_owned());
+            }
         }
-        first
+        distinct(keys)
     }
 
     /// Names the entry as the user wrote it.
     pub(super) fn place(&self) -> String {
         match &self.source {
             Source::Flag(_) if self.is_varied => format!("{} {}", self.source, self.name()),
-            source if self.is_varied => format!("the varied {} of {source}", self.name()),
+            source if self.is_varied => format!("the list of {} in {source}", self.name()),
             source => source.to_string(),
         }
     }
@@ -167,11 +167,8 @@ impl Entry {
         }
         let mut words = Vec::new();
         for value in &values {
-            let mut value = trim_choice(name, value).to_owned();
-            if let Some(path) = self.file_beside_config(&value) {
-                value = path;
-            }
-            check_value(&self.option, &value).map_err(|problem| self.error(problem))?;
+            let value = trim_choice(name, value);
+            check_value(&self.option, value).map_err(|problem| self.error(problem))?;
             words.push(format!("--{name}={value}"));
         }
         Ok(words)
@@ -196,30 +193,6 @@ impl Entry {
                 "takes one value in this command, not a list; choose one with --{name}"
             ))),
         }
-    }
-
-    /// The path of the file that `value` names, if that file lies beside the entry's `--config` file
-    /// and not in the working directory.
-    fn file_beside_config(&self, value: &str) -> Option<String> {
-        let Source::File { path, .. } = &self.source else {
-            return None;
-        };
-        // Some options take either a built-in name, such as `r2`, or a file. A value without `.` or
-        // `/` counts as a name.
-        let kind = value_name(&self.option);
-        let takes_file = kind == "FILE" || (kind.ends_with("|FILE") && value.contains(['.', '/']));
-        let beside = path.with_file_name(value);
-        if !takes_file || Path::new(value).exists() || !beside.is_file() {
-            return None;
-        }
-        beside.to_str().map(str::to_owned)
-    }
-}
-
-fn value_name(option: &Arg) -> &str {
-    match option.get_value_names() {
-        Some([name, ..]) => name.as_str(),
-        _ => "",
     }
 }
 

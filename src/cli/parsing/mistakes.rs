@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Command};
@@ -12,11 +13,15 @@ use super::entry::{OptionOrigin, Source};
 use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{command_in, is_repeatable, name_in, option_named, variable_of};
 use super::sources::Variables;
+use super::transports::TransportChoice;
 use super::values::{has_type, is_destination};
-use crate::base::units::{may_be_list, parse_count, parse_number};
+use super::vary::Combination;
+use crate::base::units::{Seconds, may_be_list, parse_count, parse_number};
 use crate::cli::declarations::{ValueKind, declared};
 use crate::console::terminal::{eprint_note, eprint_warning};
 use crate::spec::assertion::Assertion;
+use crate::spec::setting::Setting;
+use s3mq_queue::SubscriptionType;
 use s3mq_queue::admin::s3::user_text::path_warning;
 
 /// Finds the name among `names` that `typed` probably misspells. This is for the names that clap
@@ -118,6 +123,34 @@ pub(super) fn warn(
     warn_of_odd_paths(given);
     warn_of_misread_lists(given);
     warn_of_reversed_objectives(&given.matches);
+    warn_of_capped_ack_interval(given);
+}
+
+/// Warns if the lease makes a consumer save more often than `--ack-interval-ms` asks.
+fn warn_of_capped_ack_interval(given: &GivenOptions) {
+    let Some(entry) = given.entry(Setting::AckIntervalMs.flag()) else {
+        return;
+    };
+    if !TransportChoice::new(given.command.get_name(), &given.entries).has_delta {
+        return;
+    }
+    for Combination { matches, .. } in &given.combinations {
+        let interval_ms = matches.get_one::<u64>("ack_interval_ms");
+        let needed = 3 * Duration::from_millis(interval_ms.copied().unwrap_or(0));
+        let lease = match matches.get_one::<Seconds>("lease_seconds") {
+            Some(lease) => lease.as_duration(),
+            None => SubscriptionType::default_lease(Duration::ZERO),
+        };
+        if lease < needed {
+            eprint_warning(&format!(
+                "{} doesn't take effect, since a consumer saves three times within its lease; \
+                 give --lease-seconds {}",
+                entry.place(),
+                needed.as_secs_f64().ceil()
+            ));
+            return;
+        }
+    }
 }
 
 /// The warning depends on which of an option's names the user wrote, so it needs the typed `line`.

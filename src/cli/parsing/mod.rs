@@ -10,7 +10,6 @@ pub(super) mod file_marks;
 pub(super) mod given_options;
 pub(super) mod help;
 pub(super) mod mistakes;
-mod no_effect;
 pub(super) mod options;
 mod print_config;
 mod resolve;
@@ -81,7 +80,6 @@ pub(super) fn parse_command(typed: &[OsString], variables: &Variables) -> Result
     }
     mistakes::warn(&given, typed, variables, &definition);
     transports::refuse_unused(&given)?;
-    no_effect::warn(&given);
     advice::remember_options(given.flags_by_option());
 
     if given.origin(PRINT_CONFIG) != OptionOrigin::Default {

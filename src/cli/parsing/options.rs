@@ -51,6 +51,14 @@ pub(crate) fn setting_of(option: &Arg) -> Option<Setting> {
     option.get_long()?.parse().ok()
 }
 
+/// What the help calls the option's value, such as `FILE`.
+pub(super) fn value_name(option: &Arg) -> &str {
+    match option.get_value_names() {
+        Some([name, ..]) => name.as_str(),
+        _ => "",
+    }
+}
+
 pub(crate) fn is_repeatable(option: &Arg) -> bool {
     matches!(option.get_action(), ArgAction::Append)
 }

@@ -15,6 +15,7 @@ use super::vary;
 use crate::base::exit::Failure;
 use crate::base::units::parse_count;
 use crate::cli::declarations::ValueKind;
+use crate::cli::declarations::values::is_auto;
 use crate::console::terminal::eprint_warning;
 use crate::spec::setting::Setting;
 
@@ -36,8 +37,12 @@ impl<'a> Resolved<'a> {
         };
 
         // An entry that the command can't use must replace nothing.
-        let unusable: Vec<_> = all
-            .extract_if(.., |entry| resolved.cannot_use(entry))
+        let name = command.get_name();
+        let variables: Vec<_> = all
+            .extract_if(.., |entry| is_ignored_variable(entry, name))
+            .collect();
+        let lists: Vec<_> = all
+            .extract_if(.., |entry| is_impossible_list(entry, name))
             .collect();
         all.sort_by_key(|entry| Reverse(rank(entry)));
         for entry in all {
@@ -46,28 +51,25 @@ impl<'a> Resolved<'a> {
         resolved.entries.retain(|entry| !entry.is_empty());
         resolved.entries.sort_by_key(Entry::origin);
 
-        resolved.skip_entries_of_other_commands()?;
-        resolved.skip_lists_of_other_transport();
-        for entry in &unusable {
-            resolved.explain_unusable(entry)?;
+        if name == "plan" {
+            warn_of_unplanned(&resolved.entries);
+        } else if name == "capacity" {
+            resolved.check_entries_of_capacity()?;
+        }
+        resolved
+            .entries
+            .retain(|entry| entry.declaration().is_taken_by(name));
+        resolved.skip_lists(lists)?;
+        for variable in &variables {
+            resolved.note_ignored_variable(variable);
         }
         resolved.refuse_conflicts()?;
+        warn_of_shared_properties(&resolved.entries);
         Ok(resolved)
     }
 
     fn name(&self) -> &'a str {
         self.command.get_name()
-    }
-
-    /// Whether the entry is a list that the command can't try, or a variable that it ignores.
-    fn cannot_use(&self, entry: &Entry) -> bool {
-        let declaration = entry.declaration();
-        if entry.is_varied {
-            let is_meant_for_it =
-                declaration.is_taken_by(self.name()) || entry.origin() == OptionOrigin::Flag;
-            return is_meant_for_it && !declaration.can_vary_in(self.name());
-        }
-        entry.origin() == OptionOrigin::Variable && !declaration.reads_variable_in(self.name())
     }
 
     /// Keeps an entry, unless one of a higher rank replaces it.
@@ -127,76 +129,76 @@ impl<'a> Resolved<'a> {
             .push(format!("{place} is ignored, since {reason}"));
     }
 
-    fn skip_entries_of_other_commands(&mut self) -> Result<(), Failure> {
-        let command = self.name();
-        let is_foreign = |entry: &mut Entry| !entry.declaration().is_taken_by(command);
-        let foreign: Vec<_> = self.entries.extract_if(.., is_foreign).collect();
-        for entry in foreign {
-            if command == "capacity" && entry.name() == "dry-run" {
-                return Err(Failure::usage(format!(
-                    "`s3mq capacity` has no dry run, and would send messages despite {}; remove \
-                     that, or preview a bench instead",
-                    entry.place()
-                )));
-            }
-            self.warn_if_unplanned(&entry);
+    /// `capacity` refuses a dry run, since it would send messages. It chooses the length of its
+    /// confirming runs itself, so it skips a shared `auto`.
+    fn check_entries_of_capacity(&mut self) -> Result<(), Failure> {
+        if let Some(dry_run) = self.entries.iter().find(|entry| entry.name() == "dry-run") {
+            return Err(Failure::usage(format!(
+                "`s3mq capacity` has no dry run, and would send messages despite {}; remove \
+                 that, or preview a bench instead",
+                dry_run.place()
+            )));
         }
-        for entry in &self.entries {
-            self.warn_if_unplanned(entry);
+
+        let is_shared_auto = |entry: &Entry| {
+            entry.name() == Setting::Duration.flag()
+                && entry.origin() != OptionOrigin::Flag
+                && is_auto(&entry.values.concat())
+        };
+        if let Some(index) = self.entries.iter().position(is_shared_auto) {
+            let duration = self.entries.remove(index);
+            self.note_ignored(&duration, "`auto` is only for a bench");
         }
         Ok(())
     }
 
-    fn warn_if_unplanned(&self, entry: &Entry) {
-        if self.name() == "plan"
-            && let Some(assumption) = entry.declaration().unplanned
-        {
-            let place = entry.place();
-            eprint_warning(&format!(
-                "{place} may change the real bill, but a plan {assumption}"
+    /// Skips the lists of the other transport, which would only repeat a run, and the `impossible`
+    /// ones, whose options this command can't vary.
+    fn skip_lists(&mut self, impossible: Vec<Entry>) -> Result<(), Failure> {
+        let command = self.name();
+        let transports = TransportChoice::new(command, &self.entries);
+        let mut lists = impossible;
+        let is_for_other_transport = |entry: &mut Entry| entry.is_varied && transports.skips(entry);
+        lists.extend(self.entries.extract_if(.., is_for_other_transport));
+
+        for list in &lists {
+            if list.origin() == OptionOrigin::Flag || !list.declaration().can_vary_anywhere() {
+                return Err(vary::cannot_vary(list, command));
+            } else if transports.skips(list) {
+                self.note_ignored(list, "this command's transport has no such option");
+            } else if let Some(used) = self.used_for(list) {
+                self.note_used_instead(list, &used);
+            } else if command == "capacity" {
+                return Err(Failure::usage(format!(
+                    "`s3mq capacity` can't try {}; choose one value with --{}",
+                    list.place(),
+                    list.name()
+                )));
+            } else {
+                self.note_ignored(list, &format!("`s3mq {command}` can't vary it"));
+            }
+        }
+        Ok(())
+    }
+
+    fn note_ignored_variable(&mut self, variable: &Entry) {
+        if self.used_for(variable).is_none() {
+            self.dropped.push(format!(
+                "`s3mq {}` ignores {}, which may be meant for another command; give --{} to set \
+                 that option",
+                self.name(),
+                variable.place(),
+                variable.name()
             ));
         }
     }
 
-    /// Such a list would repeat the same run for each of its values.
-    fn skip_lists_of_other_transport(&mut self) {
-        let transports = TransportChoice::new(self.name(), &self.entries);
-        let is_skipped = |entry: &mut Entry| entry.is_varied && transports.skips(entry);
-        let skipped: Vec<_> = self.entries.extract_if(.., is_skipped).collect();
-        for list in &skipped {
-            self.note_ignored(list, "this command's transport has no such option");
-        }
-    }
-
-    /// Says what becomes of an entry for which [`Self::cannot_use`] holds, or refuses it.
-    fn explain_unusable(&mut self, entry: &Entry) -> Result<(), Failure> {
-        let command = self.name();
-        let name = entry.name();
-        let place = entry.place();
-        let mut kept = self.entries.iter().rev();
-        let used = kept.find(|other| other.stands_for(entry)).cloned();
-
-        if !entry.is_varied {
-            if used.is_none_or(|used| used.origin() != OptionOrigin::Flag) {
-                self.dropped.push(format!(
-                    "`s3mq {command}` ignores {place}, which may be meant for another command; \
-                     only --{name} sets that option"
-                ));
-            }
-        } else if entry.origin() == OptionOrigin::Flag || !entry.declaration().can_vary_anywhere() {
-            return Err(vary::cannot_vary(entry, command));
-        } else if TransportChoice::new(command, &self.entries).skips(entry) {
-            self.note_ignored(entry, "this command's transport has no such option");
-        } else if let Some(used) = used {
-            self.note_used_instead(entry, &used);
-        } else if command == "capacity" {
-            return Err(Failure::usage(format!(
-                "`s3mq capacity` takes only one value, and not {place}; choose it with --{name}"
-            )));
-        } else {
-            self.note_ignored(entry, &format!("`s3mq {command}` can't vary it"));
-        }
-        Ok(())
+    /// The entry in force that says what the `unused` one says.
+    fn used_for(&self, unused: &Entry) -> Option<Entry> {
+        let mut most_direct_first = self.entries.iter().rev();
+        most_direct_first
+            .find(|entry| entry.stands_for(unused))
+            .cloned()
     }
 
     /// The error names the place of both entries, since the user may not remember all three origins.
@@ -253,7 +255,87 @@ impl<'a> Resolved<'a> {
     }
 }
 
+fn is_ignored_variable(entry: &Entry, command: &str) -> bool {
+    let is_variable = entry.origin() == OptionOrigin::Variable && !entry.is_varied;
+    is_variable && !entry.declaration().reads_variable_in(command)
+}
+
+/// Whether the entry is a list that the `command` can't try. A list for an option of the other
+/// commands is skipped like their other entries.
+fn is_impossible_list(entry: &Entry, command: &str) -> bool {
+    let option = entry.declaration();
+    let is_for_others = entry.origin() != OptionOrigin::Flag
+        && option.can_vary_anywhere()
+        && !option.is_taken_by(command);
+    entry.is_varied && !option.can_vary_in(command) && !is_for_others
+}
+
+fn warn_of_unplanned(entries: &[Entry]) {
+    for entry in entries {
+        if let Some(assumption) = entry.declaration().unplanned {
+            let place = entry.place();
+            eprint_warning(&format!(
+                "{place} may change the real bill, but a plan {assumption}"
+            ));
+        }
+    }
+}
+
+/// A list with several of Kafka's properties replaces a single property only in some variants.
+fn warn_of_shared_properties(entries: &[Entry]) {
+    let mut properties = entries.to_vec();
+    properties.retain(|entry| has_properties(&entry.option));
+    let Some(index) = properties.iter().position(|entry| entry.is_varied) else {
+        return;
+    };
+    let list = properties.remove(index);
+    for single in &properties {
+        if let [key] = single.property_keys().as_slice()
+            && list.property_keys().contains(key)
+        {
+            eprint_warning(&format!(
+                "in some variants, {} replaces {key} of {}",
+                list.place(),
+                single.place()
+            ));
+        }
+    }
+}
+
 /// An entry replaces only those of a lower rank.
 fn rank(entry: &Entry) -> impl Ord + use<> {
     (entry.origin(), entry.is_varied)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::Cli;
+    use crate::cli::parsing::options::{CONFIG, VARY, variable_of};
+    use crate::cli::parsing::sources::{Sources, Variables};
+
+    #[test]
+    fn every_command_takes_the_variable_of_each_option_or_says_that_it_does_not() {
+        let definition = Cli::definition();
+        for command in definition.get_subcommands() {
+            let parser = command.clone().ignore_errors(true);
+            let no_flags = parser.get_matches_from([command.get_name()]);
+            for name in command.get_arguments().filter_map(clap::Arg::get_long) {
+                // These two stand for other entries.
+                if name == CONFIG || name == VARY {
+                    continue;
+                }
+                let variable = variable_of(name);
+                let variables = Variables::from([(variable.clone(), "true".into())]);
+                let sources = Sources::new(command, &definition);
+                let entries = sources.read(&no_flags, &variables).unwrap();
+
+                let resolved = Resolved::new(command, entries).unwrap();
+
+                let holds = resolved.entries.iter().any(|entry| entry.name() == name);
+                let is_named = resolved.dropped.concat().contains(&variable);
+                assert_ne!(holds, is_named, "{}: {variable}", command.get_name());
+            }
+        }
+    }
 }

@@ -10,10 +10,11 @@ use toml::{Spanned, Value};
 use super::entry::{Entry, Source};
 use super::mistakes;
 use super::options::{
-    CONFIG, VARY, has_properties, is_given, option_named, raw_values, variable_of,
+    CONFIG, VARY, has_properties, is_given, option_named, raw_values, value_name, variable_of,
 };
 use crate::base::exit::Failure;
 use crate::base::input;
+use crate::cli::declarations::commands::RUNS;
 use crate::cli::declarations::declared;
 use crate::cli::given_file;
 use crate::console::terminal::eprint_warning;
@@ -70,7 +71,7 @@ impl<'a> Sources<'a> {
 
         let mut entries = Vec::new();
         for entry in written {
-            if entry.name() == VARY {
+            if entry.name() == VARY && RUNS.contains(&self.commands[0].get_name()) {
                 for text in &entry.values {
                     entries.push(self.varied(text, &entry.source)?);
                 }
@@ -84,6 +85,9 @@ impl<'a> Sources<'a> {
             } else {
                 entries.push(entry);
             }
+        }
+        for entry in &mut entries {
+            find_files_beside_config(entry);
         }
         Ok(entries)
     }
@@ -205,6 +209,24 @@ impl<'a> Sources<'a> {
         match mistakes::intended_name(name, commands.flat_map(mistakes::option_names)) {
             Some(intended) => format!("{problem}; did you mean `{intended}`?"),
             None => format!("{problem}; remove it"),
+        }
+    }
+}
+
+/// Lets an entry of a `--config` file name a file that lies beside it, unless the working directory
+/// has a file of that name.
+fn find_files_beside_config(entry: &mut Entry) {
+    let Source::File { path, .. } = &entry.source else {
+        return;
+    };
+    let kind = value_name(&entry.option);
+    for value in &mut entry.values {
+        // Some options take either a built-in name, such as `r2`, or a file. A value without `.` or
+        // `/` counts as a name.
+        let takes_file = kind == "FILE" || (kind.ends_with("|FILE") && value.contains(['.', '/']));
+        let beside = path.with_file_name(value.trim());
+        if takes_file && !Path::new(value).exists() && beside.is_file() {
+            *value = beside.display().to_string();
         }
     }
 }

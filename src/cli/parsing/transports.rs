@@ -50,7 +50,7 @@ fn problem_with(option: &Declaration) -> &'static str {
 pub(super) struct TransportChoice<'a> {
     command: &'a str,
     pub(super) has_delta: bool,
-    pub(super) has_kafka: bool,
+    has_kafka: bool,
     has_fleet: bool,
     /// Whether a `--kafka-*` option selects Kafka even without `--transport`.
     may_imply_kafka: bool,

@@ -67,9 +67,7 @@ pub(crate) struct Fitter {
     /// Set if the fit chooses group commit too.
     deployment: Option<Deployment>,
     is_library: bool,
-    producers_per_table: u16,
-    /// The messages a second that each table gets.
-    messages_per_table: f64,
+    producers: u16,
 }
 
 /// The longest interval at which these limits could be met, if the store took no time.
@@ -111,9 +109,9 @@ impl Fitter {
         let rate = limited_rates.into_iter().max()?;
 
         let spec = &info.spec;
-        let producers_per_table = spec.topic.producers / spec.topic.tables;
+        let producers = spec.topic.producers;
         let mut deployment = None;
-        if producers_per_table > 1 && spec.group_commit() == GroupCommit::Auto {
+        if producers > 1 && spec.group_commit() == GroupCommit::Auto {
             deployment = Deployment::of_run(info);
         }
         Some(Self {
@@ -121,8 +119,7 @@ impl Fitter {
             limits,
             deployment,
             is_library: spec.client() == Some(Client::Deltalake),
-            producers_per_table,
-            messages_per_table: rate.per_second() / f64::from(spec.topic.tables),
+            producers,
         })
     }
 
@@ -263,11 +260,11 @@ impl Fitter {
         // These factors are measured on modelled S3. A group's commit takes twice as long as that of
         // a single producer. A producer among others reads their commits, and repeats its own if it
         // loses a race, so messages pile up unless each commit has the time of all four requests.
-        let may_race = self.producers_per_table > 1 && self.messages_per_table * round_trips > 1.0;
+        let may_race = self.producers > 1 && self.rate.per_second() * round_trips > 1.0;
         let mut seconds = if has_group_commit {
             0.8 * round_trips
         } else if may_race {
-            f64::from(self.producers_per_table) * round_trips
+            f64::from(self.producers) * round_trips
         } else {
             0.4 * round_trips
         };

@@ -48,10 +48,14 @@ impl Calls {
         all
     }
 
-    /// Returns `None` for a run on Kafka.
+    /// Returns `None` for a run on Kafka, and for a stored run of several tables, which no client
+    /// offers.
     fn new(pass: Pass, sweeps: &[Sweep]) -> Option<Self> {
         let info = &pass.run.info;
         let table = info.spec.table()?;
+        if info.spec.topic.tables > 1 {
+            return None;
+        }
         let client = table.client();
         let (listings, notes) = match client {
             Client::S3mq => (library::listings(info, table), library::notes(&info.spec)),
@@ -92,7 +96,6 @@ fn pass_to_show(results: &ResultSet, client: Client) -> Option<Pass<'_>> {
     passes.retain(|pass| pass.run.rate() == rate);
 
     let mut taken = conclusion.picks();
-    taken.extend(conclusion.winner());
     if lead.theme == Theme::Usual {
         taken.push(lead.sweep);
     }

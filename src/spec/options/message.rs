@@ -87,6 +87,15 @@ impl MessageArgs {
         )
     }
 
+    /// The warning for a `--compression-ratio`, if the producers compress nothing.
+    pub(crate) fn idle_ratio_warning(&self) -> Option<String> {
+        let ratio = self.compression_ratio?;
+        Some(format!(
+            "--compression-ratio {ratio} doesn't reduce the bytes, since nothing compresses the \
+             messages; give --data-compression zstd or lz4"
+        ))
+    }
+
     /// Returns a warning if repetition in the messages would make data files smaller than with real
     /// traffic. `records` is the content of the payload file, if there is one.
     pub(crate) fn repetition_warning(

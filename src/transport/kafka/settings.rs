@@ -278,7 +278,7 @@ pub(super) fn warn_of_ignored(args: &KafkaArgs) -> Result<(), Failure> {
     }
     if !keys.is_empty() {
         eprint_warning(&format!(
-            "s3mq ignores {} of --kafka-properties, since its own clients decide that",
+            "s3mq doesn't use these properties of --kafka-properties: {}",
             listed(&keys)
         ));
     }

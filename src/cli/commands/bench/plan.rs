@@ -31,6 +31,8 @@ use s3mq_queue::DataCompression;
     override_usage = "s3mq plan [OPTIONS] --rate <PER_SECOND>",
     args = options_of_setup(),
     mut_arg("verbose", |option| option.help(VERBOSE_HELP)),
+    mut_arg("run", |option| option.help(RUN_HELP)),
+    mut_arg("seconds_to_stream", |option| option.help(DURATION_HELP)),
     mut_arg("json", |option| option.help(JSON_HELP))
 )]
 pub(crate) struct PlanArgs {
@@ -43,6 +45,9 @@ pub(crate) struct PlanArgs {
 }
 
 const VERBOSE_HELP: &str = "Also print the bill's parts, the stored bytes and all assumptions";
+const RUN_HELP: &str = "The path of a bench with workers. Its bucket stands in for --bucket";
+const DURATION_HELP: &str =
+    "The length of a bench's run, for the fields of --json that describe it";
 const JSON_HELP: &str = "Write one line of JSON for each rate and variant to standard output; \
                          other output goes to standard error";
 

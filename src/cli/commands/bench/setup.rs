@@ -20,9 +20,11 @@ use crate::judge::fit::{Fit, Fitter};
 use crate::run::bench::{Config, duration};
 use crate::spec::TransportKind;
 use crate::spec::assertion::Assertion;
+use crate::spec::kafka::Property;
 use crate::spec::prices::PriceFile;
 use crate::spec::variant::distinct;
 use crate::spec::workload::Records;
+use s3mq_queue::DataCompression;
 use s3mq_queue::storage::UploadSettings;
 
 pub(crate) struct Setup {
@@ -53,6 +55,10 @@ impl Setup {
         {
             let resolved = args.resolve(variant.clone(), transport, &mut inputs, given);
             variants.push(resolved.map_err(|failure| with_variant_name(&variant, failure))?);
+        }
+        if !variants.iter().any(VariantSetup::compresses) {
+            let message = &variants[0].args.message;
+            inputs.warnings.extend(message.idle_ratio_warning());
         }
         for warning in distinct(inputs.warnings) {
             eprint_warning(&warning);
@@ -133,6 +139,20 @@ impl Setup {
             .filter(|variant| variant.config.info.spec.transport() == TransportKind::Delta)
     }
 
+    /// A rate is never billed above itself, so such an average changes no bill.
+    pub(crate) fn warn_of_average_above(&self, highest: Rate) {
+        if let Some(average) = self.config().info.spec.topic.average_rate
+            && average > highest
+        {
+            eprint_warning(&format!(
+                "--average-rate {} has no effect, since it is above the highest rate, {}; give \
+                 your peak as the rate",
+                average.grouped(),
+                highest.grouped()
+            ));
+        }
+    }
+
     /// Warns if the highest rate needs more different records than the payload file has.
     pub(super) fn warn_of_repeated_records(&self) {
         let warnings = self
@@ -148,6 +168,14 @@ impl Setup {
 }
 
 impl VariantSetup {
+    /// Whether the producers of the store or of Kafka get a codec.
+    fn compresses(&self) -> bool {
+        let transport = &self.args.transport;
+        let mut properties = transport.kafka.all_properties();
+        self.args.format.data_compression != DataCompression::None
+            || (transport.has_kafka() && properties.any(Property::sets_codec))
+    }
+
     /// The user's own messages, if there are any.
     pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
         match (

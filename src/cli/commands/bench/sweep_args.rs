@@ -10,7 +10,6 @@ use crate::base::units::Rate;
 use crate::cli::parsing::entry::OptionOrigin;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::vary;
-use crate::console::terminal::eprint_warning;
 use crate::run::bench::duration::default_limit;
 use crate::spec::options::{CommitInterval, MAX_UNTIL_DECIDED};
 use crate::spec::setting::Setting;
@@ -49,7 +48,9 @@ impl SweepArgs {
         }
         let mut setup = Setup::new(variants, given)?;
         setup.set_goals(&rates, &self.objective);
-        warn_of_high_average(&setup, &rates);
+        if let Some(&highest) = rates.last() {
+            setup.warn_of_average_above(highest);
+        }
         Ok(setup)
     }
 
@@ -79,20 +80,5 @@ impl SweepArgs {
             let within_memory = args.longest_run(highest, limit);
             args.run.length.limit_auto(within_memory);
         }
-    }
-}
-
-/// A rate is never billed above itself, so such an average changes no bill.
-fn warn_of_high_average(setup: &Setup, rates: &[Rate]) {
-    if let Some(average) = setup.config().info.spec.topic.average_rate
-        && let Some(&highest) = rates.last()
-        && average > highest
-    {
-        eprint_warning(&format!(
-            "--average-rate {} has no effect, since it is above the highest rate, {}; give your \
-             peak as the rate",
-            average.grouped(),
-            highest.grouped()
-        ));
     }
 }

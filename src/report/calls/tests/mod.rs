@@ -192,7 +192,7 @@ fn the_run_that_the_answer_takes_is_shown_although_another_is_cheaper() {
         variant(Client::S3mq, 100, &[passing("100", 50.0)]),
         variant(Client::S3mq, 200, &[passing("100", 90.0)]),
     ]);
-    assert_eq!(results.conclusion.winner(), Some(0));
+    assert_eq!(results.conclusion.lead.map(|lead| lead.sweep), Some(0));
 
     results.sweeps[1].rates[0].cost.low_usd = 1.0;
 
