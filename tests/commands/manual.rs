@@ -97,14 +97,9 @@ fn each_commands_help_names_every_unit_default_and_variable() {
                 .next()
                 .unwrap();
 
-            let variable = format!("[env: S3MQ_{}", name.to_uppercase().replace('-', "_"));
-            // What an endpoint is set to is not shown.
-            let is_named = ["=]", "]"]
-                .iter()
-                .any(|end| option.contains(&format!("{variable}{end}")));
-            let is_file_of_check =
-                command == "check" && name.ends_with("config") && !name.starts_with("kafka");
-            let has_no_variable = is_file_of_check || name == "key";
+            let variable = format!("S3MQ_{}]", name.to_uppercase().replace('-', "_"));
+            let is_named = option.contains(&variable);
+            let has_no_variable = name == "key";
             finished.check(
                 is_named != has_no_variable,
                 format_args!("--{name} does not name its variable"),

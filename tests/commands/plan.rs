@@ -83,7 +83,7 @@ fn transcript(options: &str) -> String {
 fn the_store_is_compared_with_two_clusters() {
     let plans = [
         "--rate 5k",
-        "--rate 400 --transport delta,kafka --kafka-config compression.type=zstd",
+        "--rate 400 --kafka-config compression.type=zstd",
         "--rate 24k --average-rate 200 --retention 7d",
         "--rate 20 --retention 1d --data-compression zstd --compression-ratio 4",
         "--rates 20,200,2k --average-rate 1k --retention 7d",

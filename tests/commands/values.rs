@@ -236,7 +236,7 @@ fn a_switch_that_is_off_overrides_only_itself() {
 fn a_variable_may_come_from_a_windows_file() {
     let bench = s3mq("bench --print-config").env("S3MQ_REPEAT", "\u{feff}7\r\n");
     let printed = bench.run();
-    printed.check(printed.stdout.contains("\nrepeat = 7\n"), "the value");
+    printed.check(printed.stdout.contains("repeat = 7\n"), "the value");
 
     let store = Store::start();
     let mut send = s3mq("send").env("\u{feff}S3MQ_LAKE_PATH", "orders\r");

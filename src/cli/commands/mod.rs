@@ -29,6 +29,7 @@ use clap::Subcommand;
 
 use super::Work;
 use super::parsing::given_options::GivenOptions;
+use crate::console::advice;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -61,6 +62,7 @@ pub(super) enum Command {
 
 impl Command {
     pub(super) fn run(self, given: GivenOptions) -> Work {
+        advice::remember_options(given.flags_by_option());
         Box::pin(async move {
             match self {
                 Self::Profile(args) => profile::run(args).await,

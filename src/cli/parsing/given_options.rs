@@ -64,7 +64,7 @@ impl GivenOptions {
     }
 
     /// [`Self::flags_of`] for each option of the command, by its name.
-    pub(super) fn flags_by_option(&self) -> BTreeMap<String, Vec<String>> {
+    pub(crate) fn flags_by_option(&self) -> BTreeMap<String, Vec<String>> {
         let mut flags = BTreeMap::new();
         for name in self.command.get_arguments().filter_map(Arg::get_long) {
             flags.insert(name.to_owned(), self.flags_of(name));

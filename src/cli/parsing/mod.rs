@@ -32,7 +32,7 @@ use self::sources::{Sources, Variables};
 use self::vary::Combination;
 use super::{Cli, Job};
 use crate::base::exit::{Exit, Failure};
-use crate::console::{advice, terminal};
+use crate::console::terminal;
 
 /// Parses a command from the words that were `typed`, the `variables` and the `--config` file.
 pub(super) fn parse_command(typed: &[OsString], variables: &Variables) -> Result<Job, Failure> {
@@ -80,7 +80,6 @@ pub(super) fn parse_command(typed: &[OsString], variables: &Variables) -> Result
     }
     mistakes::warn(&given, typed, variables, &definition);
     transports::refuse_unused(&given)?;
-    advice::remember_options(given.flags_by_option());
 
     if given.origin(PRINT_CONFIG) != OptionOrigin::Default {
         terminal::print_verbatim(print_config::as_toml(&given).trim_end());

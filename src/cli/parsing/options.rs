@@ -105,7 +105,7 @@ pub(crate) fn line_for(parser: &Command, matches: &ArgMatches) -> Vec<OsString> 
 }
 
 /// The values of an option as they were given, with their secrets.
-pub(super) fn raw_values(matches: &ArgMatches, option: &Arg) -> Vec<String> {
+pub(crate) fn raw_values(matches: &ArgMatches, option: &Arg) -> Vec<String> {
     let values = matches.get_raw(option.get_id().as_str());
     values
         .into_iter()

@@ -203,8 +203,10 @@ impl<'a> Resolved<'a> {
 
     /// The error names the place of both entries, since the user may not remember all three origins.
     fn refuse_conflicts(&self) -> Result<(), Failure> {
-        for (index, one) in self.entries.iter().enumerate() {
-            for other in &self.entries[..index] {
+        let mut entries: Vec<_> = self.entries.iter().collect();
+        entries.sort_by_key(|entry| Reverse(rank(entry)));
+        for (index, one) in entries.iter().enumerate() {
+            for other in &entries[index + 1..] {
                 if self.are_in_conflict(one, other) {
                     return Err(Failure::usage(format!(
                         "{} cannot be used with {}; remove one of them",

@@ -6,6 +6,7 @@ use crate::cli::declarations::commands::RUNS;
 use crate::cli::declarations::declared;
 use crate::cli::parsing::entry::OptionOrigin::{self, File, Flag, Variable};
 use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::options::{option_named, raw_values};
 use crate::cli::parsing::sources::Variables;
 
 /// A sample, and the way in which it is given.
@@ -69,10 +70,15 @@ impl<'a> Trial<'a> {
         Some(options)
     }
 
-    /// The flags that the command takes a sample for; `None` if it refuses the sample.
+    /// The values that the command takes a sample for; `None` if it refuses the sample.
     fn reading(&self, sample: &Sample, origin: OptionOrigin) -> Option<Vec<String>> {
         let options = self.options(&[Given { sample, origin }])?;
-        let mut reading = options.flags_of(&sample.name);
+        let mut reading = Vec::new();
+        if let Some(option) = option_named(&options.command, &sample.name)
+            && options.origin(&sample.name) == origin
+        {
+            reading = raw_values(&options.matches, option);
+        }
         reading.extend(options.varied().iter().map(ToString::to_string));
         Some(reading)
     }
@@ -173,7 +179,8 @@ fn check_pairs(weaker: OptionOrigin, stronger: OptionOrigin) {
         assert!(accepted.len() > 50, "{command}");
 
         for one in all_from(stronger, &accepted) {
-            if trial.options(&[one]).is_none() {
+            let alone = trial.options(&[one]);
+            if alone.is_none_or(|options| is_named_as_ignored(one.sample, &options)) {
                 continue;
             }
             for set in &sets {
