@@ -43,9 +43,9 @@ fn the_objective_of_a_file_counts_in_every_command() {
     let mut texts = Vec::new();
     for objective in ["slo = 'cost<0.01'", "assert = ['cost<0.01']"] {
         let run = |command: &str| {
-            let command =
-                s3mq(command).args(["--config=topic.toml", "--seconds-to-stream=1", "--quiet"]);
-            std::fs::write(command.path("topic.toml"), objective).unwrap();
+            let command = s3mq(command).args(["--config=topic.toml", "--seconds-to-stream=1"]);
+            let topic = format!("{objective}\nquiet = true");
+            std::fs::write(command.path("topic.toml"), topic).unwrap();
             command.run()
         };
 

@@ -7,6 +7,7 @@ use crate::support::excerpts::lines_with;
 use crate::support::harness::{Finished, S3mq, s3mq};
 
 /// A topic on modelled S3. Its p75 needs few commits, which keeps the simulation short.
+const PLANNED_TOPIC: &str = "--store-model s3-standard --rate 20";
 const TOPIC: &str = "--store-model s3-standard --rate 20 --percentiles 50,75,99";
 
 fn fit(options: &str) -> S3mq {
@@ -50,7 +51,7 @@ fn a_fitted_interval_meets_the_objective_and_a_clearly_longer_one_does_not() {
     let longer = format!("bench {TOPIC} --slo p99<1s --commit-interval {longer_ms}");
     s3mq(&longer).run().exits(4);
 
-    let plan = format!("plan {TOPIC} --slo p99<1s --commit-interval fit --json");
+    let plan = format!("plan {PLANNED_TOPIC} --slo p99<1s --commit-interval fit --json");
     let planned = json_lines(s3mq(&plan).run().exits(0)).remove(0);
     let planned_ms = planned["autocommit_duration_ms"].as_u64().unwrap();
     assert!(
@@ -192,7 +193,7 @@ fn a_loss_in_a_trial_stays_the_result() {
 fn the_answer_says_how_fast_the_store_is_if_no_interval_will_do() {
     let bench = fit("--slo p75<80ms --duration 20s").run();
     let plan = s3mq(&format!(
-        "plan {TOPIC} --slo p75<80ms --slo p99<5s --commit-interval fit"
+        "plan {PLANNED_TOPIC} --slo p75<80ms --slo p99<5s --commit-interval fit"
     ))
     .run();
 

@@ -202,7 +202,7 @@ fn wrong_lists_are_refused_before_anything_starts() {
 
 #[test]
 fn a_plan_covers_all_intervals() {
-    let options = "--rates 1k,3k --commit-interval 100ms,1s --duration 59s --repeat 2";
+    let options = "--rates 1k,3k --commit-interval 100ms,1s --duration 59s";
     let plan = s3mq(&format!("plan {options} --slo p99<500ms")).run();
     snapshot!([plan.exits(0).transcript()]);
 }

@@ -100,13 +100,13 @@ fn a_stored_tuning_that_missed_its_objective_is_marked_so() {
 fn a_stored_tuning_tells_an_interval_with_group_commit_from_one_without() {
     let copy = with_tuning();
     let file = "tuning/100ms/1000.json";
-    set_field(&copy, file, "/run/autocommit_duration_ms", 300.into());
     set_field(&copy, file, "/run/group_commit", true.into());
     set_field(&copy, file, "/run/chooses_group_commit", false.into());
 
     let report = copy.then("report --markdown tuning");
 
-    let rows = lines_with(&report.exits(0).stdout, "| 300 ms");
-    assert_eq!(rows.lines().count(), 2, "{report}");
-    assert_eq!(lines_with(&rows, "group").lines().count(), 1, "{report}");
+    report.exits(0);
+    for row in ["\n| 100 ms | true |", "\n| 300 ms | false |"] {
+        report.check(report.stdout.contains(row), row);
+    }
 }

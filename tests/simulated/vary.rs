@@ -72,7 +72,7 @@ fn each_workload_must_meet_an_slo_with_one_of_its_alternatives() {
 #[test]
 fn a_varied_value_overrides_files_and_variables_but_not_flags() {
     let plan = s3mq("plan --rate 40 --json --config a.toml");
-    let file = "keys = 7\nkey-distribution = 'zipf'\nvary = ['keys=5,50', 'no-hedging=true,false']";
+    let file = "keys = 7\nkey-distribution = 'zipf'\nvary = ['keys=5,50', 'consumers=1,2']";
     fs::write(plan.path("a.toml"), file).unwrap();
     let plan = plan.run();
     assert_eq!(variants(&plan).len(), 4);
@@ -81,7 +81,7 @@ fn a_varied_value_overrides_files_and_variables_but_not_flags() {
     assert_eq!(plan.then("plan --config b.toml").stdout, plan.stdout);
 
     let fixed = plan.then("plan --config b.toml --keys 9");
-    assert_eq!(variants(&fixed), ["no-hedging=true", "no-hedging=false"]);
+    assert_eq!(variants(&fixed), ["consumers=1", "consumers=2"]);
 
     let bench = s3mq(BENCH)
         .arg("--vary=no-hedging=true,false")

@@ -52,7 +52,7 @@ pub(crate) fn as_user(user: &str, arguments: &str) -> S3mq {
     let ca = file("ca.pem");
     let text = format!(
         "# Also for kcat\nmetadata.broker.list={bootstrap}\nsecurity.protocol=SASL_SSL\nssl.ca.location={ca}\n\n\
-         sasl.mechanisms=PLAIN\nsasl.username={user}\nsasl.password={user}-secret\ntopic.auto.offset.reset=latest\n"
+         sasl.mechanisms=PLAIN\nsasl.username={user}\nsasl.password={user}-secret\n"
     );
     fs::write(command.path("kcat.conf"), text).unwrap();
     command

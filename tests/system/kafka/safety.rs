@@ -67,6 +67,23 @@ fn one_topic_is_enough_and_the_messages_of_others_are_ignored() {
 
 #[test]
 #[ignore = "needs Kafka"]
+fn a_bench_names_the_properties_of_a_service_that_it_goes_without() {
+    let _broker = Broker::take();
+    let bench = kafka("bench --rate 100 --duration 1 --quiet --kafka-properties service.conf");
+    let text = "transactional.id=orders\ntopic.auto.offset.reset=latest\nlinger.ms=7\n";
+    std::fs::write(bench.path("service.conf"), text).unwrap();
+
+    let bench = bench.run();
+
+    let names = "transactional.id and auto.offset.reset";
+    bench.exits(0).check(bench.stderr.contains(names), names);
+    let result = bench.result(100);
+    assert_eq!(account(&result["result"]["consumer"]), [100, 0, 0, 0]);
+    assert_eq!(result["run"]["kafka"]["settings"]["linger.ms"], "7");
+}
+
+#[test]
+#[ignore = "needs Kafka"]
 fn the_transactions_and_settings_of_a_topics_owner_stop_no_run() {
     let broker = Broker::take();
     let topic = broker.create_topic_with(

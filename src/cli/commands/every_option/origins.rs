@@ -169,8 +169,11 @@ fn a_variable_does_what_the_entry_of_a_file_does() {
     }
 }
 
-/// Pairs each sample of the `stronger` origin with all samples of the `weaker` one.
-fn check_pairs(weaker: OptionOrigin, stronger: OptionOrigin) {
+/// Pairs each option with all others. The weaker and the stronger origin take turns, so three seeds
+/// give each pair in each way.
+#[test]
+fn seeds_each_option_holds_beside_each_other_one_or_is_refused() {
+    const ORIGINS: [[OptionOrigin; 2]; 3] = [[File, Flag], [File, Variable], [Variable, Flag]];
     let samples = Samples::new();
     for &command in RUNS {
         let mut trial = Trial::new(command, &samples);
@@ -178,32 +181,21 @@ fn check_pairs(weaker: OptionOrigin, stronger: OptionOrigin) {
         let accepted = sets.concat();
         assert!(accepted.len() > 50, "{command}");
 
-        for one in all_from(stronger, &accepted) {
-            let alone = trial.options(&[one]);
-            if alone.is_none_or(|options| is_named_as_ignored(one.sample, &options)) {
-                continue;
-            }
-            for set in &sets {
-                trial.check(&all_from(weaker, set), one);
+        for seed in s3mq_testkit::seeds(0..1).take(ORIGINS.len()) {
+            for (index, &sample) in accepted.iter().enumerate() {
+                let [weaker, origin] = ORIGINS[(index + seed as usize) % ORIGINS.len()];
+                let stronger = Given { sample, origin };
+                let alone = trial.options(&[stronger]);
+                if alone.is_none_or(|options| is_named_as_ignored(sample, &options)) {
+                    continue;
+                }
+                for set in &sets {
+                    trial.check(&all_from(weaker, set), stronger);
+                }
             }
         }
         assert!(trial.faults.is_empty(), "{command}: {:#?}", trial.faults);
     }
-}
-
-#[test]
-fn each_entry_of_a_file_holds_beside_each_flag_or_is_refused() {
-    check_pairs(File, Flag);
-}
-
-#[test]
-fn each_entry_of_a_file_holds_beside_each_variable_or_is_refused() {
-    check_pairs(File, Variable);
-}
-
-#[test]
-fn each_variable_holds_beside_each_flag_or_is_refused() {
-    check_pairs(Variable, Flag);
 }
 
 #[test]

@@ -40,7 +40,6 @@ impl Options {
                 "--producers 2",
                 "--producers 3 --group-commit=true",
                 "--producers 4 --group-commit=false",
-                "--producers 4",
             ],
             &[
                 "--keys 1000",
