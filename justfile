@@ -88,8 +88,7 @@ test-python *flags="": wheel
 # The tests of the Kafka transport, on a broker of their own; needs Java 25 and Maven
 [group('further tests')]
 test-kafka:
-    cargo test-quick --features kafka --lib kafka::
-    .ci/run test-kafka
+    scripts/soak/run.sh kafka
 
 # Run the tests of commands with the fallbacks that macOS uses
 [group('further tests')]
@@ -100,8 +99,8 @@ test-portable:
 # The seeded simulations of the queue and of whole commands; a seed takes about half a minute
 [group('further tests')]
 simulate seeds="0..100":
-    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --tests seeds_ -- --nocapture
-    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-simulated seeds_ -- --nocapture
+    S3MQ_SIMULATION_SEEDS={{seeds}} TEST_LIMIT_SECONDS=86400 cargo test-quick --tests seeds_ -- --nocapture
+    S3MQ_SIMULATION_SEEDS={{seeds}} TEST_LIMIT_SECONDS=86400 cargo test-simulated seeds_ -- --nocapture
 
 # Messages through a store that misbehaves while processes are killed; proves that none is lost, or doubled without cause. --subscriptions, --together
 [group('further tests')]

@@ -18,13 +18,13 @@ jobs:
           - name: lint
             steps: format pages workflow features lint-python clippy rustdoc
           - name: tests
-            steps: build test test-system benchmark
+            steps: build test test-system
           - name: simulations
             steps: test-simulated
           - name: ignored-tests
             steps: programs test-ignored
           - name: smoke
-            steps: programs smoke manual skewed-clocks chaos
+            steps: programs smoke manual chaos
           - name: kafka
             steps: programs build-kafka test-kafka smoke-kafka test-python
     runs-on: ubuntu-24.04

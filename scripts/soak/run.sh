@@ -9,6 +9,8 @@ set -euo pipefail
 
 LAST_RELEASE=8fa37ef5
 STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
+# One test may run thousands of seeds.
+export TEST_LIMIT_SECONDS=$STEP_LIMIT_SECONDS
 
 all_steps() {
   step cargo-test      # plain `cargo test`, which compiles the dependencies again
@@ -31,13 +33,14 @@ all_steps() {
   step capacity        # `capacity` finds a known limit
   step fit             # a fitted commit interval is confirmed, holds and is nearly the cheapest
   step compare         # `compare` finds the differences that there are, and no others
+  step benchmark       # one run of what `cargo bench` times
   step code-cost       # a message takes no more instructions or allocations than are stored
   step calibrations    # the bench measures known delays, and Kafka as its own tools do
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
   step programs        # programs with the calls of a report get the figures of its bench
   step image           # the main commands in the contents of the container image; needs root or sudo
-  step kafka           # Kafka's unit tests
+  step kafka           # Kafka's unit tests, and all tests on a broker
   step kafka-failures  # three brokers, which are killed or frozen
   step kafka-rules     # a broker that is far away, has a quota or is strict
   step install         # s3mq installs from its packages and from git
@@ -171,6 +174,10 @@ step_compare() {
   python -m scripts.soak.compare_check --binary "$s3mq"
 }
 
+step_benchmark() {
+  cargo test-quick --bench calls
+}
+
 step_code-cost() {
   scripts/setup/packages.sh valgrind
   build_release -p s3mq -p s3mq-calls
@@ -216,8 +223,12 @@ step_image() {
 }
 
 step_kafka() {
-  scripts/setup/packages.sh libssl-dev
+  use_minio
+  scripts/setup/packages.sh libssl-dev maven
+  use_python
   cargo test-quick --features kafka --lib kafka::
+  cargo test-quick --features kafka --test system --no-run
+  scripts/with-kafka.sh cargo test-quick --features kafka --test system kafka:: -- --include-ignored --test-threads 1
 }
 
 step_kafka-failures() {

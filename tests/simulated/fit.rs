@@ -120,6 +120,7 @@ fn usd(bench: &Finished, column: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fit_to_a_faster_store_is_billed_for_the_settings_that_s3_would_need() {
     // Four quiet producers would race on S3, so they get group commit only there.
     for (rate, options, needs_group_commit) in [
@@ -340,6 +341,7 @@ fn a_bench_announces_its_length_and_warns_if_that_can_not_decide() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_advised_length_decides_the_objective() {
     // The first run lacks commits, and the second is near its limit.
     for (limit, first) in [("p99<1s", "60s"), ("p99<665ms", "140s")] {

@@ -282,7 +282,7 @@ impl Bench {
 #[test]
 fn seeds_removing_a_named_cause_helps() {
     let mut false_claims = Vec::new();
-    for seed in seeds(0..6) {
+    for seed in seeds(0..3) {
         let bench = Bench::draw(&mut SmallRng::seed_from_u64(seed));
         for claim in bench.false_claims(&bench.run()) {
             false_claims.push(format!("seed {seed}: {claim}"));

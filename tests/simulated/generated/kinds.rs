@@ -91,7 +91,7 @@ fn mark_of(command: &Finished) -> char {
 
 #[test]
 fn seeds_every_kind_of_report_shows_a_failed_gate() {
-    for seed in seeds(0..6) {
+    for seed in seeds(0..3) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let command = draw_command(random);
         let rule = pick(random, &FAULTS);

@@ -50,7 +50,7 @@ fn has(profile: &Finished, options: &str) -> Table {
 }
 
 #[test]
-#[ignore = "needs Kafka"]
+#[ignore = "slow, and needs Kafka"]
 fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
     let broker = Broker::take();
     let topic = broker.create_topic("orders", 4);

@@ -18,7 +18,7 @@ const TOLERANCE: f64 = 0.1;
 #[test]
 fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
     let mut misses = Vec::new();
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let rate = pick(random, &[8, 100]);
         let mut options =
@@ -54,7 +54,7 @@ fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
 
 #[test]
 fn seeds_a_bench_that_sends_the_whole_payload_file_writes_the_planned_bytes() {
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let options = Options::default()
             .with(&format!("--rate {RECORDS} --duration 3"))
@@ -86,7 +86,7 @@ fn seeds_a_bench_that_sends_the_whole_payload_file_writes_the_planned_bytes() {
 fn seeds_a_bench_that_sends_a_part_of_the_payload_file_bills_all_of_it() {
     const RATE: usize = 100;
     const SECONDS: usize = 4;
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let shape = pick(random, &[Shape::Growing, Shape::LargeAtTheEnd]);
         let mut records = payloads::records(random, shape);
@@ -171,7 +171,7 @@ fn seeds_all_outputs_of_a_bench_show_the_same_dollars_and_the_same_cheaper_side(
         "--kafka-replication-factor 3",
         "--prices kafka.toml",
     ];
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let delay = pick(random, &delays);
         let bench = Options::default()

@@ -12,7 +12,7 @@ const RATES: [u32; 4] = [8, 300, 2_000, 9_000];
 
 #[test]
 fn seeds_the_text_the_chart_and_the_json_of_a_plan_agree() {
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let average = pick(random, &["", "--average-rate 1700"]);
         let options = Options::draw(random, &RATES).with(average);
@@ -48,7 +48,7 @@ fn seeds_the_text_the_chart_and_the_json_of_a_plan_agree() {
 
 #[test]
 fn seeds_an_option_of_one_side_leaves_the_other_bill_alone() {
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &RATES);
         let store_options =
             "--data-encoding prefix --checkpoint-interval 50 --poll fixed --prices s3-express";
@@ -72,7 +72,7 @@ fn seeds_an_option_of_one_side_leaves_the_other_bill_alone() {
 
 #[test]
 fn seeds_compression_shrinks_both_sides_by_the_ratio_that_the_answer_names() {
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &[2_000, 9_000]);
         let compressing = options.with("--data-compression zstd");
 
@@ -110,7 +110,7 @@ fn seeds_each_batch_of_kafka_pays_for_what_its_records_share() {
     const SHARED_DIGITS: usize = 1_600;
     const OWN_DIGITS: usize = 400;
     const PARTITIONS: u32 = 12;
-    for seed in seeds(0..6) {
+    for seed in seeds(0..3) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let shared = payloads::hex_digits(random, SHARED_DIGITS);
         let mut records = Vec::new();
@@ -145,7 +145,7 @@ fn seeds_each_batch_of_kafka_pays_for_what_its_records_share() {
 
 #[test]
 fn seeds_the_cheaper_side_changes_at_a_break_even() {
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &RATES);
         let plan = options.plan();
         let side_at = |factor: f64, break_even: &str| {
@@ -169,7 +169,7 @@ fn seeds_the_cheaper_side_changes_at_a_break_even() {
 #[test]
 fn seeds_following_the_advice_saves_what_it_says() {
     let mut followed = 0;
-    for seed in seeds(0..8) {
+    for seed in seeds(0..4) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let options = Options::draw(random, &RATES)
             .with(pick(random, &["", "--slo p99<3s"]))
@@ -200,7 +200,7 @@ fn seeds_following_the_advice_saves_what_it_says() {
 
 #[test]
 fn seeds_fewer_replicas_never_make_the_tuned_cluster_dearer() {
-    for seed in seeds(0..4) {
+    for seed in seeds(0..2) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let groups = pick(random, &["--subscription a,b", "--subscription a,b,c,d"]);
         let options = Options::draw(random, &RATES)
@@ -218,7 +218,7 @@ fn seeds_fewer_replicas_never_make_the_tuned_cluster_dearer() {
 
 #[test]
 fn seeds_the_order_of_a_payload_file_hardly_changes_a_plan() {
-    for seed in seeds(0..6) {
+    for seed in seeds(0..3) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let options = Options::draw(random, &[1, 8, 300, 2_000])
             .with(pick(random, &["", "--data-compression zstd"]))

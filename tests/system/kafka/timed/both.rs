@@ -58,7 +58,7 @@ fn one_bench_gives_one_answer_and_the_oracle_agrees() {
 }
 
 #[test]
-#[ignore = "needs Kafka"]
+#[ignore = "slow, and needs Kafka"]
 fn each_transport_is_repeated_with_its_own_variants_and_compared() {
     let broker = Broker::take();
     let bench = "bench --rate 100 --duration 0.5 --vary data-compression=none,zstd \

@@ -158,7 +158,7 @@ fn wrong_options_are_refused_without_showing_a_secret() {
 }
 
 #[test]
-#[ignore = "needs Kafka"]
+#[ignore = "slow, and needs Kafka"]
 fn a_member_with_a_quiet_partition_does_not_time_out_while_its_group_advances() {
     let broker = Broker::take();
     let topic = broker.create_topic("orders", 2);

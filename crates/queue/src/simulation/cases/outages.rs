@@ -184,7 +184,8 @@ async fn cut_off_at_random(world: &mut World, totals: &Mutex<Failures>) {
 #[test]
 fn seeds_a_message_that_has_failed_is_never_committed_twice_or_after_a_later_one() {
     let totals = Mutex::default();
-    let seeds = seeds(0..4);
+    // With fewer seeds, the rare case of the last assertion may not occur.
+    let seeds = seeds(0..20);
     for seed in seeds.clone().step_by(2) {
         let bucket = simulate(seed, async |world| cut_off_at_random(world, &totals).await);
         assert_eq!(
