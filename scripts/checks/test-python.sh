@@ -33,7 +33,8 @@ install() {
 # Runs pytest, and sets has_run_tests unless the options leave it no test.
 run_pytest() {
   local status=0
-  PATH=$venv/bin python -B -m pytest -p no:cacheprovider "${pytest_options[@]}" "$@" || status=$?
+  PATH=$venv/bin python -B -m pytest -p no:cacheprovider \
+    -o faulthandler_timeout="${TEST_LIMIT_SECONDS:-300}" -o faulthandler_exit_on_timeout=true "${pytest_options[@]}" "$@" || status=$?
   case $status in
     0) has_run_tests=true ;;
     "$NO_TESTS") ;;
