@@ -14,35 +14,41 @@ fn seeds_joining_a_group_makes_no_fault_worse() {
     let mut failures = Vec::new();
     // Each seed runs two histories with many commits.
     for seed in s3mq_testkit::seeds(0..30).step_by(4) {
-        let history = crate::draw::faulty_team(seed);
-        let by_default = assert_promises_hold(&history);
-        let alone = assert_promises_hold(&without_group_commit(&history));
-
-        for process in 0..history.processes.len() {
-            if alone.denied_producers.contains(&process) {
-                continue;
-            }
-            let wait = longest_wait(&by_default, process);
-            let mut wait_alone = longest_wait(&alone, process);
-            // Among producers with one fault, one may win every race and starve the others. A group
-            // shares that wait out, so its members are held against the unlucky ones.
-            if has_fault(&history, process) {
-                for other in 0..history.processes.len() {
-                    if has_fault(&history, other) {
-                        wait_alone = wait_alone.max(longest_wait(&alone, other));
-                    }
-                }
-            }
-            if by_default.denied_producers.contains(&process) {
-                failures.push(format!("p{process} fails only by default: {history}"));
-            } else if wait > wait_alone + TIME_TO_NOTICE {
-                failures.push(format!(
-                    "p{process} waits {wait:?} instead of {wait_alone:?}: {history}"
-                ));
-            }
-        }
+        failures.extend(harms_of_joining(&crate::draw::faulty_team(seed)));
     }
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+}
+
+/// Describes each producer that fares worse by default than without group commit.
+pub(crate) fn harms_of_joining(history: &History) -> Vec<String> {
+    let mut harms = Vec::new();
+    let by_default = assert_promises_hold(history);
+    let alone = assert_promises_hold(&without_group_commit(history));
+
+    for process in 0..history.processes.len() {
+        if alone.denied_producers.contains(&process) {
+            continue;
+        }
+        let wait = longest_wait(&by_default, process);
+        let mut wait_alone = longest_wait(&alone, process);
+        // Among producers with one fault, one may win every race and starve the others. A group
+        // shares that wait out, so its members are held against the unlucky ones.
+        if has_fault(history, process) {
+            for other in 0..history.processes.len() {
+                if has_fault(history, other) {
+                    wait_alone = wait_alone.max(longest_wait(&alone, other));
+                }
+            }
+        }
+        if by_default.denied_producers.contains(&process) {
+            harms.push(format!("p{process} fails only by default: {history}"));
+        } else if wait > wait_alone + TIME_TO_NOTICE {
+            harms.push(format!(
+                "p{process} waits {wait:?} instead of {wait_alone:?}: {history}"
+            ));
+        }
+    }
+    harms
 }
 
 fn has_fault(history: &History, process: usize) -> bool {

@@ -1,7 +1,9 @@
 //! Written histories, each with a meeting of features that is easy to get wrong.
 
 use s3mq_queue::{CloseReason, StartAt, SubscriptionType};
+use s3mq_testkit::bucket::{Effect, Fault, Of};
 
+use crate::groups::harms_of_joining;
 use crate::history::*;
 use crate::record::Record;
 use crate::{explain, oracle, run};
@@ -550,4 +552,34 @@ fn a_cleaned_log_opens_although_each_of_its_listings_has_gaps() {
             at(97, one_message()),
         ])
     });
+}
+
+#[test]
+fn a_member_whose_reads_become_slow_closes_behind_its_group() {
+    let healthy = Producer {
+        interval: 100 * MILLISECOND,
+        bursts: Bursts::Count(20),
+        ..Producer::default()
+    };
+    let slow_reads = PassingFault {
+        fault: Fault {
+            requests: Of::Reads,
+            effect: Effect::Delayed(1_790 * MILLISECOND),
+        },
+        begins_after: SECOND,
+        length: 15 * SECOND,
+    };
+    let slow = Producer {
+        fault: Some(slow_reads),
+        ..healthy.clone()
+    };
+    // The producer that is nearer to the store leads until the fault begins.
+    for round_trip in [MILLISECOND, 12 * MILLISECOND] {
+        let member = Process {
+            round_trip,
+            ..at(0, Role::Producer(slow.clone()))
+        };
+        let harms = harms_of_joining(&history([member, at(0, Role::Producer(healthy.clone()))]));
+        assert!(harms.is_empty(), "{}", harms.join("\n"));
+    }
 }

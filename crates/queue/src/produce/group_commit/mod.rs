@@ -145,6 +145,8 @@ pub(crate) struct GroupCommit {
     own: Vec<StoredFile>,
     /// Whether one of `own` was announced, so that another producer may commit it.
     has_announced: bool,
+    /// Whether the running read of the log goes on after the entry that commits the last of `own`.
+    reads_past_own: bool,
     /// Whether our next entry invites other producers although it has only our files.
     names_interval: bool,
     /// The files of other producers that were gathered for the next commit.
@@ -217,6 +219,7 @@ impl GroupCommit {
             hints: None,
             own: Vec::new(),
             has_announced: false,
+            reads_past_own: false,
             names_interval: false,
             others: Vec::new(),
             committed_by_another: PeerCommit {
@@ -330,6 +333,9 @@ impl GroupCommit {
             self.leave();
             committer.give_way().await;
         }
+        if self.is_far_behind_leader(committer) {
+            self.read_log(committer).await?;
+        }
 
         // A leader may remain if our files are too old for its LIST, or if `flush` or `close` has
         // ended our wait. In both cases we commit without waiting for the files of others.
@@ -393,7 +399,7 @@ impl GroupCommit {
                 () = self.wait_for_the_leader() => {}
                 () = tokio::time::sleep_until(stored + patience), if is_impatient => {}
             }
-            committer.read_to_tip(self).await?;
+            self.read_log(committer).await?;
             if self.leader.is_some() && stored.elapsed() >= patience {
                 tracing::debug!(
                     waited = ?stored.elapsed(),
@@ -404,6 +410,25 @@ impl GroupCommit {
             }
         }
         Ok(false)
+    }
+
+    /// Whether the leader has probably made many commits that we haven't read. A producer outside
+    /// the group reads such commits during its upload, which a member doesn't.
+    fn is_far_behind_leader(&self, committer: &Committer) -> bool {
+        let is_following = self.leader.is_some() && self.has_announced;
+        is_following && committer.are_reads_slow && !committer.has_just_read_to_tip()
+    }
+
+    /// Reads the log. Fails with [`NotCommitted::Unneeded`] if it has all our files.
+    ///
+    /// A quick read ends at the entry with our last file, which saves a GET. A slow read goes on to
+    /// the tip: it requests many entries at once, and our next files would wait for them again.
+    async fn read_log(&mut self, committer: &mut Committer) -> Result<(), NotCommitted> {
+        self.reads_past_own = committer.are_reads_slow;
+        let read = committer.read_to_tip(self).await;
+        self.reads_past_own = false;
+        read?;
+        self.drop_committed()
     }
 
     fn is_member(&self) -> bool {
@@ -709,6 +734,9 @@ impl Proposal for GroupCommit {
             commit_id: entry.commit_id.unwrap_or_default(),
             producers: count_producers(entry.origins()),
         };
+        if self.reads_past_own {
+            return Ok(());
+        }
         self.drop_committed()
     }
 

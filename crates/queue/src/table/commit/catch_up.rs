@@ -6,14 +6,14 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use s3mq_clock::BootInstant;
 
-use super::tip::{EarlierPut, FreeVersion};
+use super::tip::{EarlierPut, FreeVersion, TakenVersion};
 use super::waiting::Asking;
 use super::{Committer, Found, MAX_READS_AT_ONCE};
 use crate::error::CoreError;
 use crate::log::backlog::Backlog;
 use crate::log::damage::refuse_gap;
 use crate::log::entry::Entry;
-use crate::table::identity::check_entry;
+use crate::table::identity::{check_entry, names_the_table};
 use crate::table::open::open;
 use crate::table::proposal::{Fixed, Proposal};
 
@@ -80,6 +80,33 @@ impl Committer {
             .await;
         asking.end(&self.lake).await;
         found
+    }
+
+    /// Reads the log from a version that was found taken just before its PUT, if that GET was slow.
+    ///
+    /// Otherwise the committer checks the tip, loses the PUT, and requests the same entry again.
+    /// That takes many GETs in a row, since a slow check makes the tip stale once more.
+    pub(super) async fn read_on_if_slow<P: Proposal>(
+        &mut self,
+        taken: TakenVersion,
+        proposal: &mut P,
+        asking: &mut Asking,
+    ) -> Result<(), P::Error> {
+        let TakenVersion {
+            entry,
+            requested_at,
+        } = taken;
+        // An entry that doesn't name our table may belong to a table that has replaced it, which
+        // only the check of the tip finds out.
+        if requested_at.elapsed() < SLOW_READ || !names_the_table(&self.lake, &entry) {
+            return Ok(());
+        }
+        self.are_reads_slow = true;
+        if self.pass(&entry, requested_at, proposal).await?.is_none() {
+            self.read_from_next(proposal, MAX_READS_AT_ONCE, asking)
+                .await?;
+        }
+        Ok(())
     }
 
     /// How many unread entries others have probably committed since our last commit.

@@ -109,7 +109,12 @@ impl Committer {
 
         loop {
             // This wait may be long, so the check of the tip comes after it.
-            self.wait_until_readable().await?;
+            if let Some(taken) = self.wait_until_readable().await?
+                && attempts.earlier_put == EarlierPut::NotApplied
+            {
+                Box::pin(self.read_on_if_slow(taken, proposal, asking)).await?;
+                version_timer = store.available_time();
+            }
             if !self.tip_exists().await? {
                 Box::pin(self.skip_cleaned_versions(proposal, attempts)).await?;
             }

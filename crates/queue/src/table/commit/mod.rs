@@ -108,7 +108,7 @@ pub(crate) struct Committer {
     /// How many versions of other writers were read since our last commit.
     rival_versions: u32,
     /// Whether the latest GET of an entry took so long that others have committed much meanwhile.
-    are_reads_slow: bool,
+    pub(crate) are_reads_slow: bool,
     /// Number of PUTs that lost their version to another writer since our last commit.
     pub(crate) lost_puts: u32,
     /// Collects the entries that are written and read, for the next checkpoint.

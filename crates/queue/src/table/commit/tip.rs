@@ -7,6 +7,7 @@
 //! GET of its version. That narrows the gap and can't close it, so consumers look for overwritten
 //! commits too (`consume::sequences`).
 
+use bytes::Bytes;
 use s3mq_clock::BootInstant;
 
 use super::Committer;
@@ -37,20 +38,36 @@ pub(super) struct FreeVersion {
     pub requested_at: BootInstant,
 }
 
+/// The entry that the version `next` already has, and when the GET was sent that returned it.
+pub(super) struct TakenVersion {
+    pub entry: Bytes,
+    pub requested_at: BootInstant,
+}
+
 impl Committer {
     pub(super) fn must_read_before_put(&self) -> bool {
         !self.is_sole_writer && self.lake.store().may_ignore_conditions()
     }
 
-    /// Waits until the store can tell whether the version `next` exists, unless it just has.
-    pub(super) async fn wait_until_readable(&self) -> Result<(), CoreError> {
-        let was_just_read = self.found_free.is_some_and(|free| {
+    /// Whether a recent GET has found the version `next` free.
+    pub(crate) fn has_just_read_to_tip(&self) -> bool {
+        self.found_free.is_some_and(|free| {
             free.version == self.next && free.requested_at.elapsed() <= self.stale_after
-        });
-        if self.must_read_before_put() && !was_just_read {
-            self.lake.poll_entry(self.next).await?;
+        })
+    }
+
+    /// Waits until the store can tell whether the version `next` exists, unless it just has.
+    /// Returns the version's entry if this wait has found one.
+    pub(super) async fn wait_until_readable(&self) -> Result<Option<TakenVersion>, CoreError> {
+        if !self.must_read_before_put() || self.has_just_read_to_tip() {
+            return Ok(None);
         }
-        Ok(())
+        let requested_at = BootInstant::now();
+        let polled = self.lake.poll_entry(self.next).await?;
+        Ok(polled.bytes.map(|entry| TakenVersion {
+            entry,
+            requested_at,
+        }))
     }
 
     /// Whether the version before `next` was seen recently or exists now. If not, the log was
