@@ -6,7 +6,6 @@ mod bills;
 mod calibration;
 mod choices;
 mod commits;
-mod confidence;
 mod directories;
 mod groups;
 mod interruption;

@@ -13,11 +13,11 @@ use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use statrs::distribution::{ContinuousCDF, Normal};
 
+use super::StoppingRule;
 use crate::base::measure::{
     Bounds, CONFIDENCE, Commit, Latencies, Lateness, Pacing, Sections, Trend,
 };
 use crate::base::units::Rate;
-use crate::run::bench::auto::StoppingRule;
 use crate::spec::assertion::Assertion;
 use crate::spec::options::MAX_UNTIL_DECIDED;
 use crate::spec::workload::{Arrival, Arrivals, Share};

@@ -1,5 +1,8 @@
 //! `--duration auto`: periodically checks whether the objective of a running rate is decided.
 
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
 use crate::base::measure::{Sections, Trend};
