@@ -2,6 +2,7 @@
 
 mod overhead;
 mod sites;
+mod stub;
 mod world;
 
 use std::fs;
@@ -19,8 +20,8 @@ use crate::base::exit::Failure;
 use crate::results::events::Purpose;
 use crate::results::fleet::Side;
 use crate::results::record::{Record, RunRecord, RunState, SweepRecord};
-use crate::run::bench::simulation::SweepOutcome;
 use crate::run::launch::Launcher;
+use stub::SweepOutcome;
 use world::{BUILD, GET_MS, PUT_MS, Site, World};
 
 #[track_caller]

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::world::{RUN_SECONDS, World};
+use super::stub::{RUN_SECONDS, SweepOutcome};
+use super::world::World;
 use super::{hello, says};
-use crate::run::bench::simulation::SweepOutcome;
 use crate::run::launch::fleet::locked;
 
 /// What the coordination of a bench took.

@@ -6,12 +6,12 @@
 //! - Each worker has a wall clock of its own, which may be wrong by a known offset.
 //! - Each host has its distance from the bucket, and each worker its load.
 //! - A test can kill one host, stop it, or cut it off from the bucket.
-//! - Roles replay a recording, and requests go straight to a map without an S3 client. So one test
+//! - Roles are stubs, and requests go straight to a map without an S3 client. So one test
 //!   can afford hundreds of workers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,23 +19,18 @@ use object_store::path::Path as Key;
 use object_store::{ObjectMeta, PutMode};
 use tokio::task::JoinHandle;
 
+use super::stub::{StubRole, run_sweep};
 use super::*;
 use crate::base::system::machine::CpuUsage;
-use crate::results::events::{Event, Purpose, Requests};
+use crate::results::events::{Purpose, Requests};
 use crate::results::hosts::{HostFacts, RateHosts, RoundTrips};
-use crate::run::bench::simulation::{config_of, run_sweep};
 use crate::run::launch::Worker;
-use crate::run::launch::fake::{Actor, Fake};
 use crate::run::launch::fleet::bucket::Bucket;
-use crate::run::launch::fleet::protocol::files_of;
-use crate::spec::role::{Kind, Role};
-use crate::transport::memory::Memory;
+use crate::spec::role::Role;
 use s3mq_queue::storage::RequestRow;
 
 pub(super) const BUILD: &str = "1.0";
 pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a role runs at each rate.
-pub(super) const RUN_SECONDS: u64 = 10;
 /// The bucket's median request times.
 pub(super) const PUT_MS: u64 = 30;
 pub(super) const GET_MS: u64 = 14;
@@ -77,16 +72,16 @@ impl Site {
     }
 }
 
-/// A worker's launcher, which replays roles on a machine with a given load.
-struct Replayer {
+/// A worker's launcher, which runs stub roles on a machine with a given load.
+struct StubLauncher {
     world: Arc<World>,
     cpu: CpuUsage,
 }
 
 #[async_trait]
-impl Launcher for Replayer {
+impl Launcher for StubLauncher {
     fn start(&self, role: &Role) -> std::io::Result<Box<dyn Worker>> {
-        Fake(|actor| replay(actor, self.world.clone())).start(role)
+        Ok(Box::new(StubRole::start(role, self.world.clone())))
     }
 
     async fn end_rate(&self) -> Result<RateHosts, Failure> {
@@ -256,7 +251,6 @@ impl<T> Process<T> {
 
 impl World {
     pub(super) fn new() -> Arc<Self> {
-        LazyLock::force(&RECORDED);
         Arc::default()
     }
 
@@ -328,7 +322,7 @@ impl World {
             s3mq_clock::wall_us() + site.ahead_us,
             s3mq_clock::monotonic_ns()
         );
-        let launcher = Replayer {
+        let launcher = StubLauncher {
             world: self.clone(),
             cpu: CpuUsage {
                 boot_id: hello.host.name.clone(),
@@ -362,24 +356,17 @@ impl World {
             .prefix("private")
             .tempdir()
             .unwrap();
-        let mut config = config_of(flags, directory.path());
-        config.info.environment.store = "http://private:9000".to_owned();
+        let flags = flags.to_owned();
         self.spawn(site, |run, stop| async move {
             let gathered =
                 Leader::gather_workers(run, BUILD, workers, JOIN_TIMEOUT, None, &stop).await;
-            let leader = match gathered {
-                Ok(leader) => Box::new(leader),
-                Err(failure) => {
-                    return SweepOutcome {
-                        steps: Vec::new(),
-                        error: failure.message,
-                    };
-                }
-            };
-            let swept = run_sweep(&config, &Memory::default(), &*leader, &stop).await;
-            leader.end().await;
-            drop(directory);
-            swept
+            match gathered {
+                Ok(leader) => run_sweep(&flags, directory.path(), leader, stop).await,
+                Err(failure) => SweepOutcome {
+                    steps: Vec::new(),
+                    error: failure.message,
+                },
+            }
         })
     }
 
@@ -403,76 +390,5 @@ impl World {
             sleep(Duration::from_millis(100)).await;
         }
         panic!("the producers did not start");
-    }
-}
-
-/// What a real role reported and wrote. Real producers follow the real clock, so they can't run
-/// here themselves.
-struct Recording {
-    kind: Kind,
-    events: Vec<Event>,
-    files: Vec<Vec<u8>>,
-}
-
-static RECORDED: LazyLock<Vec<Recording>> = LazyLock::new(|| {
-    std::thread::spawn(|| s3mq_testkit::run(record()))
-        .join()
-        .unwrap()
-});
-
-/// Runs a sweep with real roles, and records each of them.
-async fn record() -> Vec<Recording> {
-    let memory = Memory::default();
-    let recorded = Arc::new(Mutex::new(Vec::new()));
-    let directory = tempfile::tempdir().unwrap();
-    let launcher = Fake(|actor: Actor| {
-        let memory = memory.clone();
-        let recorded = recorded.clone();
-        async move {
-            let role = actor.role.clone();
-            let events = actor.record(memory).await;
-            let files = files_of(&role)
-                .iter()
-                .map(|file| fs::read(crate::results::files::partial_name(&file.path)).unwrap())
-                .collect();
-            locked(&recorded).push(Recording {
-                kind: role.kind,
-                events,
-                files,
-            });
-        }
-    });
-
-    let config = config_of("", directory.path());
-    let SweepOutcome { error, .. } =
-        run_sweep(&config, &memory, &launcher, &CancellationToken::new()).await;
-    assert_eq!(error, "");
-    std::mem::take(&mut *locked(&recorded))
-}
-
-/// Reports progress for [`RUN_SECONDS`], and then what a real role did.
-async fn replay(mut actor: Actor, world: Arc<World>) {
-    let recording = RECORDED
-        .iter()
-        .find(|recording| recording.kind == actor.role.kind)
-        .unwrap();
-    actor.report(Event::Ready);
-    if actor.role.kind == Kind::Producer {
-        let start_ns = actor.start_ns().await;
-        sleep(Duration::from_nanos(start_ns - s3mq_clock::monotonic_ns())).await;
-        locked(&world.starts_ns).push(start_ns);
-    }
-    for _ in 0..RUN_SECONDS {
-        sleep(Duration::from_secs(1)).await;
-        actor.report(Event::progress(0, Duration::ZERO));
-    }
-
-    for (file, bytes) in files_of(&actor.role).iter().zip(&recording.files) {
-        fs::write(&file.path, bytes).unwrap();
-    }
-    for event in &recording.events {
-        if !matches!(event, Event::Ready) {
-            actor.report(event.clone());
-        }
     }
 }
