@@ -117,6 +117,28 @@ mod tests {
     }
 
     #[test]
+    fn names_duplicates_unless_another_rate_has_lost_messages() {
+        let info = &info_with_objective(&[]);
+        let mut doubled = step("1k", Outcome::Lossy);
+        doubled.consumer.integrity = serde_json::from_value(serde_json::json!({ "streams": [{
+            "stream": { "producer": 0, "epoch": uuid::Uuid::nil() }, "received": 15, "lost": 0,
+            "first_lost": [], "duplicated": 5, "out_of_order": 0, "beyond_end": 0,
+        }] }))
+        .unwrap();
+        let mut dropped = step("2k", Outcome::Lossy);
+        dropped.consumer.lost_untracked = 5;
+
+        assert_eq!(
+            Answer::from_steps(&[&doubled], info).headline(),
+            "At 1,000 messages/s, messages were duplicated."
+        );
+        assert_eq!(
+            Answer::from_steps(&[&doubled, &dropped], info).headline(),
+            "At 2,000 messages/s, messages were lost, duplicated or reordered."
+        );
+    }
+
+    #[test]
     fn a_sustained_rate_that_misses_the_objective_is_not_called_unsustained() {
         let mut info = info_with_objective(&["cost<5", "2000:p99<1s"]);
         info.pricing.broker_usd_per_month = Some(400.0);

@@ -418,3 +418,65 @@ impl Idle {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+    use crate::base::measure::Follows;
+    use crate::spec::tests::info_of;
+    use crate::transport::Closed;
+    use crate::transport::delta::Table;
+
+    type Rows = <Table as Topic>::Batch;
+
+    /// A receiver that has all once it was asked to receive. Its check outlasts a tick.
+    struct SlowToCheck {
+        was_asked: bool,
+    }
+
+    impl Health for SlowToCheck {}
+
+    #[async_trait]
+    impl Receiver for SlowToCheck {
+        type Batch = Rows;
+        type Error = io::Error;
+
+        fn health(&self) -> &dyn Health {
+            self
+        }
+
+        fn follows(&self) -> Follows {
+            Follows::All
+        }
+
+        async fn next(&mut self) -> io::Result<Received<Rows>> {
+            self.was_asked = true;
+            Ok(Received::Nothing)
+        }
+
+        async fn has_all(&mut self, _: Until, _: Seen) -> io::Result<bool> {
+            sleep(Duration::from_secs(2)).await;
+            Ok(self.was_asked)
+        }
+
+        async fn close(self: Box<Self>, _: Ended) -> io::Result<Closed> {
+            Ok(Closed::default())
+        }
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_consumer_receives_although_each_check_of_its_end_outlasts_a_tick() {
+        let settings = ConsumerSettings::new(info_of("").spec, s3mq_clock::Anchor::now(), 0);
+        let mut files = Files::create(&settings, drop).unwrap();
+        let receiver = Box::new(SlowToCheck { was_asked: false });
+        let stop = CancellationToken::new();
+
+        let consuming = consume(&settings, receiver, 0, &stop, None, &mut files);
+        let consumed = timeout(Duration::from_secs(10), consuming).await.unwrap();
+
+        assert_eq!(consumed.unwrap().summary.ended, Ended::EndOfStream);
+    }
+}
