@@ -90,6 +90,7 @@ step_test-long() {
   use_python
   cargo test-quick --test system a_round_that_is_cut_off_after_any_request -- --ignored
   cargo test-quick -p s3mq --lib -- --ignored --nocapture five_hundred_workers the_rates_of_error
+  cargo test-quick --test simulated -- --ignored --nocapture the_rates_of_error
 }
 
 step_test-examples() {

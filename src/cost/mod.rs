@@ -20,8 +20,6 @@ mod workload;
 pub(crate) use bill::commits::COMMIT_TOLERANCE;
 pub(crate) use bill::doubt::{BillRange, FILES_FOR_A_BILL, range_of_thirds};
 pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic, counted_requests_usd, minimum_usd};
-#[cfg(test)]
-pub(crate) use bill::saving::Change;
 pub(crate) use bill::saving::{LatencyLimit, Saving};
 pub(crate) use comparison::batch_sizes::{
     add_sampled_compression, batches_of_client, batches_of_sent_part,

@@ -28,7 +28,7 @@ pub(crate) fn details(results: &ResultSet) -> String {
 }
 
 /// The tables and notes of one sweep.
-pub(crate) fn render_sweep(info: &RunInfo, runs: &[Run]) -> String {
+fn render_sweep(info: &RunInfo, runs: &[Run]) -> String {
     let mut parts = vec![sweep_notes(info, runs)];
     if let Some(table) = info.spec.table() {
         parts.extend([

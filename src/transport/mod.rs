@@ -4,8 +4,6 @@
 pub(crate) mod delta;
 #[cfg_attr(not(feature = "kafka"), path = "kafka/absent.rs")]
 pub(crate) mod kafka;
-#[cfg(test)]
-pub(crate) mod memory;
 pub(crate) mod profile;
 mod receiver;
 mod sender;

@@ -247,7 +247,7 @@ impl Saving {
     }
 
     /// The command-line options that apply the change to a bench.
-    pub(crate) fn options(self) -> String {
+    fn options(self) -> String {
         let group = match self.group_commit {
             Some(true) => " --group-commit",
             Some(false) => " --group-commit=false",

@@ -19,8 +19,6 @@ mod resume;
 mod roles;
 mod run;
 mod session;
-#[cfg(test)]
-pub(crate) mod simulation;
 mod step;
 pub(crate) mod sweep;
 mod totals;

@@ -260,13 +260,4 @@ impl Recorder {
         }
         Ok(())
     }
-
-    #[cfg(test)]
-    pub(super) fn into_steps(self) -> Vec<crate::results::result::StepReport> {
-        self.finished
-            .into_values()
-            .flat_map(|sweep| sweep.runs)
-            .map(|run| run.measured)
-            .collect()
-    }
 }

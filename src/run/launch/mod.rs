@@ -1,8 +1,6 @@
 //! Starts roles, on this host or on others. A sweep starts each role through a [`Launcher`], and
 //! controls it through the [`Worker`] trait.
 
-#[cfg(test)]
-pub(crate) mod fake;
 pub(crate) mod fleet;
 pub(crate) mod local;
 

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::spec::role::Instruction;
 
 /// Creates the two ends of a link. [`Instruction::Stop`] cancels `stop`.
-pub(crate) fn channel(stop: CancellationToken) -> (InstructionSender, BenchLink) {
+pub(super) fn channel(stop: CancellationToken) -> (InstructionSender, BenchLink) {
     let sender = InstructionSender {
         start_us: watch::Sender::new(None),
         early_end: EarlyEnd::default(),
@@ -24,14 +24,14 @@ pub(crate) fn channel(stop: CancellationToken) -> (InstructionSender, BenchLink)
 }
 
 /// Passes instructions on to a role.
-pub(crate) struct InstructionSender {
+pub(super) struct InstructionSender {
     start_us: watch::Sender<Option<i64>>,
     early_end: EarlyEnd,
     stop: CancellationToken,
 }
 
 impl InstructionSender {
-    pub(crate) fn send(&self, instruction: Instruction) {
+    pub(super) fn send(&self, instruction: Instruction) {
         match instruction {
             Instruction::StartAt { unix_us } => {
                 self.start_us.send_replace(Some(unix_us));
@@ -45,13 +45,13 @@ impl InstructionSender {
 /// A role's end of the channel through which it receives the bench's instructions.
 pub(crate) struct BenchLink {
     start_us: watch::Receiver<Option<i64>>,
-    pub(crate) early_end: EarlyEnd,
+    pub(super) early_end: EarlyEnd,
 }
 
 impl BenchLink {
     /// Waits for [`Instruction::StartAt`], and returns the start time that it announces. Returns
     /// `None` if the bench has ended without sending it.
-    pub(crate) async fn start_us(&mut self) -> Option<i64> {
+    pub(super) async fn start_us(&mut self) -> Option<i64> {
         *self.start_us.wait_for(Option::is_some).await.ok()?
     }
 }

@@ -18,7 +18,7 @@
 //!   role isn't taken for a slow store. `--consumer-pause` closes the queue and opens it anew.
 //!   Otherwise the run would measure reading from memory.
 
-pub(crate) mod bench_link;
+mod bench_link;
 mod commentary;
 pub(crate) mod consumer;
 pub(crate) mod process;

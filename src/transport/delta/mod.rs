@@ -20,8 +20,6 @@ mod test_messages;
 mod upkeep;
 
 pub(crate) use preload::Preload;
-#[cfg(test)]
-pub(crate) use sender::TableSender;
 pub(crate) use store_errors::{connect_offering_creation, connect_store};
 pub(crate) use table::{Table, table_of};
 pub(crate) use tables::{Tables, fault_counts};
