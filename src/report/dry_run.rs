@@ -39,6 +39,14 @@ impl DryRun<'_> {
         if self.has_aging_client() {
             paragraphs.push(ON_AGING.to_owned());
         }
+        if let Some(puts) = self.plans.iter().map(Plan::preload_puts).max()
+            && puts > 0
+        {
+            paragraphs.push(format!(
+                "These figures leave out the preload, which takes at least {} PUTs before a run.",
+                grouped(puts)
+            ));
+        }
         if self.plans.iter().any(lacks_workers) {
             paragraphs.push(NEEDS_WORKERS.to_owned());
         }
@@ -91,7 +99,7 @@ impl DryRun<'_> {
 
     /// The variants replace each other's tables, so the largest decides the storage.
     fn bench_sentence(&self) -> String {
-        let seconds = self.sum_over_runs(|_, rate| rate.seconds);
+        let seconds = self.sum_over_runs(|rate| rate.seconds);
         let time = HumanDuration(Duration::from_secs_f64(seconds));
         let peaks = self.plans.iter().map(|plan| self.peak_bytes(plan));
         let megabytes = grouped(peaks.max().unwrap_or(0) / 1_000_000 + 1);
@@ -111,9 +119,8 @@ impl DryRun<'_> {
     /// The range of the requests, with their price if the bench would show dollars.
     fn requests(&self) -> String {
         let [fewest, most] = [0, 1].map(|end| {
-            let count = self.sum_over_runs(|plan, rate| {
-                (rate.puts + rate.gets[end] + rate.lists[end] + plan.preload_puts()) as f64
-            });
+            let count =
+                self.sum_over_runs(|rate| (rate.puts + rate.gets[end] + rate.lists[end]) as f64);
             grouped(significant(count, 2).round() as u64)
         });
         let count = range(fewest, " to ", most);
@@ -122,7 +129,7 @@ impl DryRun<'_> {
         }
 
         let [lowest, highest] = [0, 1].map(|end| {
-            let usd = self.sum_over_runs(|plan, rate| rate.usd[end] + plan.preload_usd());
+            let usd = self.sum_over_runs(|rate| rate.usd[end]);
             format!("${usd:.2}")
         });
         format!("{count} requests for {}", range(lowest, " to ", highest))
@@ -139,10 +146,10 @@ impl DryRun<'_> {
     }
 
     /// Adds up a figure over all variants, rates and repeats.
-    fn sum_over_runs(&self, figure: impl Fn(&Plan, &RatePlan) -> f64) -> f64 {
+    fn sum_over_runs(&self, figure: impl Fn(&RatePlan) -> f64) -> f64 {
         let mut sum = 0.0;
         for plan in self.plans {
-            let one_sweep: f64 = plan.rates.iter().map(|rate| figure(plan, rate)).sum();
+            let one_sweep: f64 = plan.rates.iter().map(&figure).sum();
             sum += one_sweep * f64::from(self.repeat);
         }
         sum

@@ -25,6 +25,16 @@ pub(crate) fn plan_details(plans: &[Plan]) -> String {
         }
         text += "\n";
     }
+    // The average rate can't vary, so any plan has it.
+    if let Some(plan) = plans.first()
+        && let Some(average) = plan.info.spec.topic.average_rate
+    {
+        text += &line(&format!(
+            "Storage, cost and replay are for the average of {} messages/s, or for the row's rate \
+             if that is lower.",
+            average.grouped()
+        ));
+    }
     if plans.iter().any(|plan| plan.retention_seconds().is_some()) {
         text += &line(EXTRA_DAY);
     }

@@ -89,6 +89,13 @@ impl KafkaArgs {
     /// The `linger.ms` that the user gives, under any of its names. The estimate of Kafka's cost
     /// needs it even in a build without librdkafka.
     pub(crate) fn linger_ms(&self) -> Result<Option<f64>, Failure> {
+        for property in self.all_properties() {
+            if property.split().is_none() && property.0.starts_with("linger.ms") {
+                return Err(Failure::usage(
+                    "Kafka's linger.ms lacks its `=`; write it like linger.ms=5",
+                ));
+            }
+        }
         let properties = self.all_properties().filter_map(Property::split);
         let mut lingers = properties.filter(|(key, _)| LINGER_NAMES.contains(key));
         let Some((key, value)) = lingers.next_back() else {

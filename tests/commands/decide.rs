@@ -42,6 +42,22 @@ fn a_dry_run_warns_of_a_bench_that_is_too_short_for_its_objective() {
 }
 
 #[test]
+fn a_verbose_plan_names_the_average_rate_of_its_amounts() {
+    let plan = s3mq("plan --verbose --rate 1k --average-rate 17").run();
+    let words = "replay are for the average of 17 messages/s";
+    plan.exits(0).check(plan.stdout.contains(words), words);
+}
+
+#[test]
+fn a_dry_run_says_that_it_leaves_out_the_preload() {
+    let dry_run = s3mq("bench --dry-run --rate 10 --preload-versions 300").run();
+    let words = "at least 600 PUTs";
+    dry_run
+        .exits(0)
+        .check(dry_run.stdout.contains(words), words);
+}
+
+#[test]
 fn a_plan_suggests_express_unless_it_is_for_another_store() {
     for (store, is_suggested) in [
         ("", true),

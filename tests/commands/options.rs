@@ -252,7 +252,7 @@ fn each_varied_option_names_only_the_value_that_it_replaces() {
 fn a_plan_refuses_the_flags_of_a_bench_and_names_the_entries_that_change_a_real_bill() {
     s3mq("plan --rate 70 --output-dir c")
         .run()
-        .refuses(&["unexpected argument '--output-dir'"]);
+        .refuses(&["unexpected argument '--output-dir'", "only a bench"]);
 
     let file = "subscription = 'a'\noutput-dir = 'c'\nmax-redeliveries = 3\nnack-rate = 0.1";
     snapshot!([with_file("plan", file).exits(0).errors()]);

@@ -28,6 +28,17 @@ fn check_reads_the_file_that_the_variable_names() {
 }
 
 #[test]
+fn properties_without_an_address_do_not_make_check_use_kafka() {
+    let store = Store::start();
+    let check = store.s3mq("check --round-trips 1");
+    fs::write(check.path("topic.conf"), "linger.ms=20").unwrap();
+
+    let check = check.env("S3MQ_KAFKA_PROPERTIES", "topic.conf").run();
+
+    check.exits(0);
+}
+
+#[test]
 fn a_command_names_the_variable_of_its_own_option_that_it_ignores() {
     let store = Store::start();
     for (line, variable, value) in [
@@ -85,4 +96,5 @@ fn an_action_on_subscriptions_refuses_the_flags_of_another_but_skips_its_variabl
     slip.refuses(&["takes no --to"]);
     narrowed.refuses(&["takes no --subscription"]);
     assert_eq!(listed.exits(0).stdout, "billing\n");
+    listed.complains(&["ignores S3MQ_SUBSCRIPTION"]);
 }

@@ -50,7 +50,7 @@ const TRIPS: [Trip; 7] = [
 ];
 
 pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
-    let transport = args.transport.clone().with_implied_kafka(given);
+    let transport = args.transport.clone().with_implied_kafka(given)?;
     if let Some(cluster) = transport.cluster()? {
         cluster.check().await?;
     }

@@ -73,7 +73,10 @@ async fn clean(
     let may_clean_kafka =
         given.has_flag(|flag| flag == "transport" || declared(flag).is_only_for_kafka());
     let cluster = if may_clean_kafka {
-        args.transport.clone().with_implied_kafka(given).cluster()?
+        args.transport
+            .clone()
+            .with_implied_kafka(given)?
+            .cluster()?
     } else {
         None
     };

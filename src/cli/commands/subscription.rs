@@ -6,10 +6,11 @@ use crate::base::exit::{Exit, Failure};
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::entry::OptionOrigin;
 use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::options::variable_of;
 use crate::cli::parsing::values::parse_start;
 use crate::cli::storage::StorageArgs;
 use crate::console::process::signals;
-use crate::console::terminal::print_verbatim;
+use crate::console::terminal::{eprint_warning, print_verbatim};
 use crate::spec::options::value_name;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
@@ -88,12 +89,16 @@ fn parse_target(text: &str) -> Result<Target, String> {
 }
 
 pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    let command = format!("`s3mq subscription {}`", value_name(&args.action));
     for option in args.action.foreign_options() {
-        if given.origin(option) == OptionOrigin::Flag {
-            let action = value_name(&args.action);
+        let origin = given.origin(option);
+        if origin == OptionOrigin::Flag {
             return Err(Failure::usage(format!(
-                "`s3mq subscription {action}` takes no --{option}; leave it out, or use `seek`"
+                "{command} takes no --{option}; leave it out, or check the action"
             )));
+        }
+        if origin == OptionOrigin::Variable {
+            eprint_warning(&format!("{command} ignores {}", variable_of(option)));
         }
     }
     let stop = signals::stop_token()?;

@@ -53,7 +53,7 @@ pub(crate) struct Args {
     storage: StorageArgs,
 }
 
-pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.run)?;
     let stop = signals::stop_token()?;
 
@@ -64,7 +64,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
         ..args.storage.clone()
     }
     .flags();
-    let cluster = if names_a_cluster(&args.kafka, given) {
+    let cluster = if names_a_cluster(&mut args.kafka, given)? {
         Some(Cluster::for_worker(&args.kafka)?)
     } else {
         None

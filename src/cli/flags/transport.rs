@@ -3,7 +3,6 @@
 use clap::Args;
 
 use crate::base::exit::Failure;
-use crate::cli::parsing::entry::OptionOrigin;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::spec::TransportKind::{self, Delta, Kafka};
 use crate::spec::kafka::{KafkaArgs, Property};
@@ -46,25 +45,25 @@ impl TransportArgs {
 
     /// Chooses Kafka if a cluster is named and `--transport` is not given. This is for commands
     /// that measure nothing.
-    pub(crate) fn with_implied_kafka(mut self, given: &GivenOptions) -> Self {
-        if self.transport.is_empty() && names_a_cluster(&self.kafka, given) {
+    pub(crate) fn with_implied_kafka(mut self, given: &GivenOptions) -> Result<Self, Failure> {
+        if self.transport.is_empty() && names_a_cluster(&mut self.kafka, given)? {
             self.transport.push(Kafka);
         }
-        self
+        Ok(self)
     }
 }
 
-/// Whether the options show that the user wants to reach a Kafka cluster.
-pub(crate) fn names_a_cluster(kafka: &KafkaArgs, given: &GivenOptions) -> bool {
-    if kafka.kafka_bootstrap.is_some() || kafka.kafka_properties.is_some() {
-        return true;
-    }
+/// Whether the options show that the user wants to reach a Kafka cluster. Reads the properties.
+pub(crate) fn names_a_cluster(
+    kafka: &mut KafkaArgs,
+    given: &GivenOptions,
+) -> Result<bool, Failure> {
+    kafka.read_properties = Some(kafka.file_properties()?);
     // Properties from a file or a variable count only if they include a broker's address, because
     // they may merely describe a topic, for example its compression.
-    if given.origin(Setting::KafkaConfig) != OptionOrigin::Flag {
-        return kafka.kafka_config.iter().any(is_broker_address);
-    }
-    !kafka.kafka_config.is_empty()
+    let has_flag = given.has_flag(|name| matches!(name, "kafka-config" | "kafka-properties"));
+    let has_address = kafka.all_properties().any(is_broker_address);
+    Ok(kafka.kafka_bootstrap.is_some() || has_flag || has_address)
 }
 
 fn is_broker_address(property: &Property) -> bool {

@@ -70,6 +70,9 @@ pub(crate) fn with_tip(
     let command = command_in(line, definition).unwrap_or(definition);
     let tip = if let Some(flag) = option_for_list(&error, command) {
         format!("for several values, use '{flag}'")
+    } else if is_only_for_a_bench(&error, command) {
+        error.remove(ContextKind::SuggestedArg);
+        "only a bench takes this option, since it can't change a plan".to_owned()
     } else if asks_for_orchestrator(&error) {
         "'s3mq bench' starts the producer and the consumer for each rate".to_owned()
     } else {
@@ -80,6 +83,15 @@ pub(crate) fn with_tip(
         ContextValue::StyledStrs(vec![tip.into()]),
     );
     error
+}
+
+/// Whether `plan` has refused an option that a bench takes.
+fn is_only_for_a_bench(error: &clap::Error, command: &Command) -> bool {
+    let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else {
+        return false;
+    };
+    let option = declared(name_in(flag).unwrap_or_default());
+    command.get_name() == "plan" && option.is_taken_by("bench") && !option.is_taken_by("plan")
 }
 
 /// Whether the unknown command is `orchestrator`, a common name for what `bench` does.

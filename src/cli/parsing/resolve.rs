@@ -182,7 +182,8 @@ impl<'a> Resolved<'a> {
     }
 
     fn note_ignored_variable(&mut self, variable: &Entry) {
-        if self.used_for(variable).is_none() {
+        let used = self.used_for(variable);
+        if used.is_none_or(|used| used.origin() != OptionOrigin::Flag) {
             self.dropped.push(format!(
                 "`s3mq {}` ignores {}, which may be meant for another command; give --{} to set \
                  that option",

@@ -209,13 +209,9 @@ impl Plan {
         })
     }
 
-    /// The PUTs that preload the table of one rate: a data file and a log entry for each version.
+    /// The fewest PUTs that preload the table of one rate: a data file and a log entry for each version.
     pub(crate) fn preload_puts(&self) -> u64 {
         2 * self.table.preload_versions
-    }
-
-    pub(crate) fn preload_usd(&self) -> f64 {
-        self.preload_puts() as f64 * self.info.pricing.prices.put_list_per_million / 1e6
     }
 
     /// The costs of this workload at other average rates.

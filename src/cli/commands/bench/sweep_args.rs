@@ -59,7 +59,7 @@ impl SweepArgs {
         self.objective.longest_possible_interval().ok_or_else(|| {
             Failure::usage(
                 "--commit-interval fit needs an objective on latency; give one, such as \
-                 --slo 'p99<1s'",
+                 --slo 'p99<1s', or try a list of intervals such as 100ms,300ms",
             )
         })
     }
