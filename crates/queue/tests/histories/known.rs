@@ -554,6 +554,7 @@ fn a_cleaned_log_opens_although_each_of_its_listings_has_gaps() {
     });
 }
 
+/// The comparison of groups draws such a history with the seed 2584.
 #[test]
 fn a_member_whose_reads_become_slow_closes_behind_its_group() {
     let healthy = Producer {

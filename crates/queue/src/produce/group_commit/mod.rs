@@ -53,7 +53,7 @@ use crate::log::entry::{
 };
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
-use crate::table::commit::{Committed, Committer};
+use crate::table::commit::{Committed, Committer, MAX_READS_AT_ONCE};
 use crate::table::proposal::{DependsOn, Proposal};
 use s3mq_clock::Anchor;
 
@@ -145,8 +145,8 @@ pub(crate) struct GroupCommit {
     own: Vec<StoredFile>,
     /// Whether one of `own` was announced, so that another producer may commit it.
     has_announced: bool,
-    /// Whether the running read of the log goes on after the entry that commits the last of `own`.
-    reads_past_own: bool,
+    /// How many of the group's entries the running read still takes after the last of `own`.
+    entries_past_own: u64,
     /// Whether our next entry invites other producers although it has only our files.
     names_interval: bool,
     /// The files of other producers that were gathered for the next commit.
@@ -219,7 +219,7 @@ impl GroupCommit {
             hints: None,
             own: Vec::new(),
             has_announced: false,
-            reads_past_own: false,
+            entries_past_own: 0,
             names_interval: false,
             others: Vec::new(),
             committed_by_another: PeerCommit {
@@ -333,7 +333,7 @@ impl GroupCommit {
             self.leave();
             committer.give_way().await;
         }
-        if self.is_far_behind_leader(committer) {
+        if self.must_read_before_commit(committer) {
             self.read_log(committer).await?;
         }
 
@@ -414,21 +414,25 @@ impl GroupCommit {
 
     /// Whether the leader has probably made many commits that we haven't read. A producer outside
     /// the group reads such commits during its upload, which a member doesn't.
-    fn is_far_behind_leader(&self, committer: &Committer) -> bool {
+    fn must_read_before_commit(&self, committer: &Committer) -> bool {
         let is_following = self.leader.is_some() && self.has_announced;
         is_following && committer.are_reads_slow && !committer.has_just_read_to_tip()
     }
 
-    /// Reads the log. Fails with [`NotCommitted::Unneeded`] if it has all our files.
+    /// Reads the log. Fails with [`NotCommitted::Unneeded`] once all our files are committed.
     ///
-    /// A quick read ends at the entry with our last file, which saves a GET. A slow read goes on to
-    /// the tip: it requests many entries at once, and our next files would wait for them again.
+    /// A quick read ends at the entry with our last file, which saves a GET. A slow read requests
+    /// many entries at once. It takes as many more, since our next files would wait for them again.
     async fn read_log(&mut self, committer: &mut Committer) -> Result<(), NotCommitted> {
-        self.reads_past_own = committer.are_reads_slow;
+        if committer.are_reads_slow {
+            self.entries_past_own = MAX_READS_AT_ONCE;
+        }
         let read = committer.read_to_tip(self).await;
-        self.reads_past_own = false;
+        self.entries_past_own = 0;
+        // An error after our last file doesn't undo its commit. If it lasts, the next read has it.
+        self.drop_committed()?;
         read?;
-        self.drop_committed()
+        Ok(())
     }
 
     fn is_member(&self) -> bool {
@@ -729,15 +733,19 @@ impl Proposal for GroupCommit {
             tracing::debug!(version, ?leader, "following a new leader");
         }
         self.leader = leader;
-        self.committed_by_another = PeerCommit {
-            version,
-            commit_id: entry.commit_id.unwrap_or_default(),
-            producers: count_producers(entry.origins()),
-        };
-        if self.reads_past_own {
+        if !self.own.is_empty() {
+            self.committed_by_another = PeerCommit {
+                version,
+                commit_id: entry.commit_id.unwrap_or_default(),
+                producers: count_producers(entry.origins()),
+            };
+        }
+        let still_needed = self.drop_committed();
+        if still_needed.is_err() && self.entries_past_own > 0 {
+            self.entries_past_own -= 1;
             return Ok(());
         }
-        self.drop_committed()
+        still_needed
     }
 
     fn skipped(&mut self, next: u64) -> Result<(), NotCommitted> {

@@ -84,8 +84,8 @@ impl Committer {
 
     /// Reads the log from a version that was found taken just before its PUT, if that GET was slow.
     ///
-    /// Otherwise the committer checks the tip, loses the PUT, and requests the same entry again.
-    /// That takes many GETs in a row, since a slow check makes the tip stale once more.
+    /// Without this read, the committer would check the tip, lose the PUT, and request the same
+    /// entry again. That takes many GETs in a row, since each slow check leaves the tip stale.
     pub(super) async fn read_on_if_slow<P: Proposal>(
         &mut self,
         taken: TakenVersion,
@@ -102,6 +102,7 @@ impl Committer {
             return Ok(());
         }
         self.are_reads_slow = true;
+        // If an entry is our own, the following PUT finds it again.
         if self.pass(&entry, requested_at, proposal).await?.is_none() {
             self.read_from_next(proposal, MAX_READS_AT_ONCE, asking)
                 .await?;

@@ -113,6 +113,7 @@ impl Committer {
                 && attempts.earlier_put == EarlierPut::NotApplied
             {
                 Box::pin(self.read_on_if_slow(taken, proposal, asking)).await?;
+                // The read may have moved on to a later version, whose time begins now.
                 version_timer = store.available_time();
             }
             if !self.tip_exists().await? {

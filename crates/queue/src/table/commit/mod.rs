@@ -122,7 +122,7 @@ pub(crate) struct Committer {
 pub(crate) const TIP_MAY_BE_STALE: Duration = Duration::from_secs(2);
 
 /// The most entries that are requested at once.
-const MAX_READS_AT_ONCE: u64 = 16;
+pub(crate) const MAX_READS_AT_ONCE: u64 = 16;
 
 /// The first pause of the backoff between two PUTs of a commit.
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(2);
