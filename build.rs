@@ -1,8 +1,8 @@
 //! Tells the binary how it was built and from which commit, for `--version` and the results.
 
-use std::env;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
+use std::{env, fs};
 
 fn main() {
     let has_assertions = env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some();
@@ -26,8 +26,17 @@ fn describe_build(profile: &str, description: &str) {
     println!("cargo:rustc-env=S3MQ_BUILD={description}");
 }
 
-/// The files and folders that the binary is made from.
-const SOURCES: [&str; 5] = ["build.rs", "Cargo.lock", "Cargo.toml", "crates", "src"];
+/// The files and folders that the binary is made from. A crate's docs and tests aren't among them.
+fn sources() -> Vec<PathBuf> {
+    let mut sources = Vec::from(["build.rs", "Cargo.lock", "Cargo.toml", "src"].map(PathBuf::from));
+    for entry in fs::read_dir("crates").into_iter().flatten().flatten() {
+        sources.push(entry.path().join("Cargo.toml"));
+        sources.push(entry.path().join("src"));
+    }
+    // Cargo would run this script in every build if it had to watch a missing file.
+    sources.retain(|source| source.exists());
+    sources
+}
 
 /// Returns the commit, with `-modified` if the sources differ from it.
 ///
@@ -35,10 +44,9 @@ const SOURCES: [&str; 5] = ["build.rs", "Cargo.lock", "Cargo.toml", "crates", "s
 /// sources and not the commit. After a commit that changes no source, the binary keeps naming the
 /// earlier one.
 fn commit() -> String {
-    for source in SOURCES {
-        if Path::new(source).exists() {
-            println!("cargo:rerun-if-changed={source}");
-        }
+    let sources = sources();
+    for source in &sources {
+        println!("cargo:rerun-if-changed={}", source.display());
     }
     if let Some(commit) = packaged_commit() {
         return commit;
@@ -48,7 +56,7 @@ fn commit() -> String {
     };
 
     let mut status = vec!["--no-optional-locks", "status", "--porcelain", "--"];
-    status.extend(SOURCES);
+    status.extend(sources.iter().filter_map(|source| source.to_str()));
     if git(&status).is_some_and(|changes| !changes.is_empty()) {
         return format!("{commit}-modified");
     }
@@ -67,7 +75,7 @@ fn git(arguments: &[&str]) -> Option<String> {
 /// The commit that `cargo package` recorded. It takes precedence over git's answer, because a
 /// package has no repository of its own and may lie inside an unrelated one.
 fn packaged_commit() -> Option<String> {
-    let json = std::fs::read_to_string(".cargo_vcs_info.json").ok()?;
+    let json = fs::read_to_string(".cargo_vcs_info.json").ok()?;
     let (_, after_key) = json.split_once("\"sha1\"")?;
     let commit = after_key.split('"').nth(1)?;
     commit.get(..12).map(str::to_owned)

@@ -88,7 +88,7 @@ test-python *flags="": wheel
 # The tests of the Kafka transport, on a broker of their own; needs Java 25 and Maven
 [group('further tests')]
 test-kafka:
-    scripts/soak/run.sh kafka
+    TEST_LIMIT_SECONDS=300 scripts/soak/run.sh kafka
 
 # Run the tests of commands with the fallbacks that macOS uses
 [group('further tests')]

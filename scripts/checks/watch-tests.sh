@@ -8,6 +8,21 @@
 set -u
 source "$(dirname "$0")/../steps.sh"
 limit=${TEST_LIMIT_SECONDS:-300}
+if ! [[ $limit =~ ^[1-9][0-9]{0,8}$ ]]; then
+  echo "error: TEST_LIMIT_SECONDS is '$limit'; give a whole number of seconds, such as 900" >&2
+  exit 2
+fi
+
+# rustdoc's program needs its own path to give each doc test a process. rustdoc sets this variable
+# only if there is no runner.
+export RUSTDOC_DOCTEST_BIN_PATH=$1
+
+# Terse output doesn't say when a test ends.
+for argument; do
+  case $argument in
+    -q | --quiet | terse | --format=terse) exec "$@" ;;
+  esac
+done
 
 # When each unfinished test began, as far as the harness has said.
 declare -A began=()

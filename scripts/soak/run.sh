@@ -10,7 +10,7 @@ set -euo pipefail
 LAST_RELEASE=8fa37ef5
 STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 # One test may run thousands of seeds.
-export TEST_LIMIT_SECONDS=$STEP_LIMIT_SECONDS
+export TEST_LIMIT_SECONDS=${TEST_LIMIT_SECONDS:-$STEP_LIMIT_SECONDS}
 
 all_steps() {
   step cargo-test      # plain `cargo test`, which compiles the dependencies again
