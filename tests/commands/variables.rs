@@ -96,5 +96,6 @@ fn an_action_on_subscriptions_refuses_the_flags_of_another_but_skips_its_variabl
     slip.refuses(&["takes no --to"]);
     narrowed.refuses(&["takes no --subscription"]);
     assert_eq!(listed.exits(0).stdout, "billing\n");
-    listed.complains(&["ignores S3MQ_SUBSCRIPTION"]);
+    let warning = "ignores S3MQ_SUBSCRIPTION";
+    listed.check(listed.stderr.contains(warning), warning);
 }
