@@ -125,7 +125,7 @@ fn the_latest_bench_counts_whatever_the_clock_did() {
 
     assert_eq!(moved_to(&third), "out/earlier/2200-01-01T000001Z");
     let invocation = &third.json("out/bench.record")["invocation"];
-    assert_eq!(invocation["order"], 2200_01_01_000002_u64);
+    assert_eq!(invocation["order"].to_string(), "22000101000002");
     assert_reports(&third, "out", 30, 1);
 }
 
