@@ -2,14 +2,16 @@
 //! `tests/released`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use object_store::ObjectStoreExt;
 use serde_json::Value;
 
 use crate::support::excerpts::grouped;
 use crate::support::harness::{files_below, s3mq};
-use crate::support::releases::{RELEASES, copy_results, json, released, with_results};
+use crate::support::releases::{
+    RELEASES, copy_released, copy_results, json, released, with_results,
+};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 use s3mq_queue::storage;
 
@@ -157,22 +159,12 @@ fn results_of_a_tuning_of_several_tables_and_with_a_baseline_are_reported_and_co
     snapshot!(texts);
 }
 
-/// Copies the stored tuning to `target`.
-fn copy_tuning(target: &Path) {
-    let tuning = released("8fa37ef5", "tuning");
-    for name in files_below(&tuning) {
-        let copy = target.join(&name);
-        fs::create_dir_all(copy.parent().unwrap()).unwrap();
-        fs::copy(tuning.join(&name), copy).unwrap();
-    }
-}
-
 #[test]
 fn a_tuning_is_reported_alike_without_its_record() {
     let with_record = s3mq("report --markdown tuning");
-    copy_tuning(&with_record.path("tuning"));
+    copy_released("8fa37ef5", "tuning", &with_record.path("tuning"));
     let without_record = s3mq("report --markdown tuning");
-    copy_tuning(&without_record.path("tuning"));
+    copy_released("8fa37ef5", "tuning", &without_record.path("tuning"));
     fs::remove_file(without_record.path("tuning/bench.record")).unwrap();
 
     assert_eq!(
@@ -185,7 +177,7 @@ fn a_tuning_is_reported_alike_without_its_record() {
 fn a_tuning_that_tried_group_commit_has_a_variant_for_each_choice() {
     let command = s3mq("report --markdown tuning");
     let tuning = command.path("tuning");
-    copy_tuning(&tuning);
+    copy_released("8fa37ef5", "tuning", &tuning);
     fs::rename(tuning.join("300ms"), tuning.join("100ms-group")).unwrap();
     let record = fs::read_to_string(tuning.join("bench.record")).unwrap();
     let record = record.replace(r#""300ms""#, r#""100ms-group""#);

@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::support::excerpts::lines_with;
-use crate::support::harness::{Finished, files_below, s3mq};
-use crate::support::releases::{RELEASES, copy_results, released, with_results};
+use crate::support::harness::{Finished, s3mq};
+use crate::support::releases::{RELEASES, copy_released, copy_results, with_results};
 
 #[test]
 fn released_results_are_compared_and_merged_with_new_ones() {
@@ -69,12 +69,7 @@ fn results_of_a_model_before_its_refit_open_but_are_not_mixed_with_new_ones() {
 /// A command whose directory has a copy of the tuning of 0.3.0, in `tuning`.
 fn with_tuning() -> Finished {
     let command = s3mq("--version").run();
-    let original = released("8fa37ef5", "tuning");
-    for name in files_below(&original) {
-        let copy = command.path("tuning").join(&name);
-        fs::create_dir_all(copy.parent().unwrap()).unwrap();
-        fs::copy(original.join(&name), copy).unwrap();
-    }
+    copy_released("8fa37ef5", "tuning", &command.path("tuning"));
     command
 }
 

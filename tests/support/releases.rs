@@ -45,14 +45,21 @@ pub(crate) fn with_results(arguments: &str) -> S3mq {
     command
 }
 
-/// Copies results of a release to a new directory, and edits them to name this machine and this
-/// build profile.
-pub(crate) fn copy_results(release: &str, name: &str, to: &Path) {
+/// Copies a folder of a release to a new directory.
+pub(crate) fn copy_released(release: &str, name: &str, to: &Path) {
     let from = released(release, name);
     fs::create_dir(to).unwrap();
     for name in files_below(&from) {
-        fs::copy(from.join(&name), to.join(&name)).unwrap();
+        let copy = to.join(&name);
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(from.join(&name), copy).unwrap();
     }
+}
+
+/// Copies results of a release to a new directory, and edits them to name this machine and this
+/// build profile.
+pub(crate) fn copy_results(release: &str, name: &str, to: &Path) {
+    copy_released(release, name, to);
 
     let result_path = to.join("100.json");
     let mut result = json(&result_path);
