@@ -61,7 +61,7 @@ pub(crate) fn names_a_cluster(
     kafka.read_properties = Some(kafka.file_properties()?);
     // Properties from a file or a variable count only if they include a broker's address, because
     // they may merely describe a topic, for example its compression.
-    let has_flag = given.has_flag(|name| matches!(name, "kafka-config" | "kafka-properties"));
+    let has_flag = given.has_flag_for_kafka_properties();
     let has_address = kafka.all_properties().any(is_broker_address);
     Ok(kafka.kafka_bootstrap.is_some() || has_flag || has_address)
 }

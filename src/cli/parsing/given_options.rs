@@ -51,6 +51,11 @@ impl GivenOptions {
             .any(|entry| entry.origin() == OptionOrigin::Flag && is_wanted(entry.name()))
     }
 
+    /// Whether the command line itself gives properties of Kafka's client.
+    pub(crate) fn has_flag_for_kafka_properties(&self) -> bool {
+        self.has_flag(|name| matches!(name, "kafka-config" | "kafka-properties"))
+    }
+
     /// The flags for a shell that would give the option called `name` its value again. Secrets are
     /// redacted, and an option that wasn't given has no flags.
     pub(crate) fn flags_of(&self, name: &str) -> Vec<String> {

@@ -306,7 +306,7 @@ impl SetupArgs {
         kafka.read_properties.clone_from(&inputs.kafka_properties);
 
         // A file may be shared with a bench on Kafka, so its entries cause no warning.
-        let is_flag = given.has_flag(|name| matches!(name, "kafka-config" | "kafka-properties"));
+        let is_flag = given.has_flag_for_kafka_properties();
         if is_flag && !has_kafka && kafka.has_more_than_linger() {
             let warning = "Kafka doesn't run, so of its properties only linger.ms counts";
             inputs.warnings.push(warning.to_owned());
