@@ -261,7 +261,7 @@ impl ProducerArgs {
         spec.timing.timeline_interval = self.timeline.interval_seconds;
         if spec.table().is_some()
             && spec.topic.compression == DataCompression::None
-            && let Some(warning) = self.message.idle_ratio_warning()
+            && let Some(warning) = self.message.unused_ratio_warning()
         {
             eprint_warning(&warning);
         }

@@ -88,7 +88,7 @@ impl MessageArgs {
     }
 
     /// The warning for a `--compression-ratio`, if the producers compress nothing.
-    pub(crate) fn idle_ratio_warning(&self) -> Option<String> {
+    pub(crate) fn unused_ratio_warning(&self) -> Option<String> {
         let ratio = self.compression_ratio?;
         Some(format!(
             "--compression-ratio {ratio} doesn't reduce the bytes, since nothing compresses the \

@@ -58,7 +58,7 @@ impl Setup {
         }
         if !variants.iter().any(VariantSetup::compresses) {
             let message = &variants[0].args.message;
-            inputs.warnings.extend(message.idle_ratio_warning());
+            inputs.warnings.extend(message.unused_ratio_warning());
         }
         for warning in distinct(inputs.warnings) {
             eprint_warning(&warning);
